@@ -1,7 +1,7 @@
-//! What a queue's index works with while it applies one command, and what it returns to its partition.
+//! The inputs of a queue index while it applies one command, and the results that it returns to the partition.
 //!
-//! `StandardQueue` and `FifoQueue` have the same methods, all taking a [`CommandContext`]; the enum in
-//! `partition` chooses between them.
+//! `StandardQueue` and `FifoQueue` have the same methods, which all take a [`CommandContext`]. The enum `Index` in
+//! `partition` dispatches between them.
 
 use levada_types::{QueueId, Timestamp, limits};
 
@@ -21,14 +21,14 @@ pub(crate) struct CommandContext<'a> {
 }
 
 impl CommandContext<'_> {
-    /// Says that `count` messages became claimable.
+    /// Reports that `count` messages became claimable.
     pub(crate) fn wake(&mut self, count: u32) {
         self.effects.add_wake(self.queue, count);
     }
 
-    /// The log position behind which a message is served again when its claim ends without a delete. 0 is before all
-    /// others: by the rules of the first format, and for a message that has used up its receives, so that the next
-    /// receive makes it a dead letter, whatever else waits.
+    /// The log position after which a message is redelivered when its claim ends without a delete. 0 puts it first.
+    /// That applies in format 1, and to a message at its receive limit, so that the next receive dead-letters it
+    /// regardless of the backlog.
     pub(crate) fn requeue_behind(&self, receive_count: u32) -> u64 {
         if self.format.has_turns() && !self.is_used_up(receive_count) {
             self.log.next_position() - 1
@@ -48,13 +48,13 @@ impl CommandContext<'_> {
             .is_some_and(|max| receive_count >= max)
     }
 
-    /// The message at `position` is gone for good.
+    /// Permanently removes the message at `position` from the log.
     pub(crate) fn mark_dead(&mut self, position: u64) {
         self.log.mark_dead(position, self.effects);
     }
 
-    /// The receive count beyond which a message is a dead letter; `None` without a redrive policy
-    /// or without anywhere to send it.
+    /// The receive count beyond which a message is dead-lettered. `None` without a redrive policy, or if the target has
+    /// no partitions.
     pub(crate) fn receive_count_max(&self) -> Option<u32> {
         let redrive = self.config.redrive.as_ref()?;
         let usable = redrive.receive_count_max > 0 && !redrive.target_partitions.is_empty();
@@ -62,18 +62,17 @@ impl CommandContext<'_> {
     }
 }
 
-/// Longest time from a receive to the end of its claim, in milliseconds.
+/// Maximum time from a receive to the end of its claim, in milliseconds.
 pub(crate) const CLAIM_MS_MAX: u64 = limits::VISIBILITY_TIMEOUT_SECS_MAX as u64 * 1_000;
 
-/// Whether a claim made at `received_at` would last longer than twelve hours if it ended `timeout_ms` after `at`. The
-/// time since the receive counts in whole seconds, so that a caller can ask for the full twelve hours right after a
-/// receive.
+/// Whether a claim from `received_at` would exceed twelve hours if it ended `timeout_ms` after `at`. Elapsed time is
+/// rounded down to seconds, so that a caller can request the full twelve hours right after a receive.
 pub(crate) fn beyond_twelve_hours(at: Timestamp, received_at: Timestamp, timeout_ms: u64) -> bool {
     let held_ms = at.millis_since(received_at) / 1_000 * 1_000;
     held_ms.saturating_add(timeout_ms) > CLAIM_MS_MAX
 }
 
-/// One claim that a receive made.
+/// A claim created by a receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Claim {
     pub(crate) position: u64,
@@ -83,19 +82,19 @@ pub(crate) struct Claim {
     pub(crate) hold: Option<Hold>,
 }
 
-/// A message that a receive found to have been received too often. The index has forgotten it; its record stays live in
-/// the log until the partition's outbox releases it.
+/// A message that a receive found at its receive limit. It has been removed from the index, but its record stays live
+/// in the log until the outbox releases it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DeadLetter {
     pub(crate) position: u64,
-    /// How often it had been received.
+    /// The number of earlier receives.
     pub(crate) receive_count: u32,
     pub(crate) first_received_at: Timestamp,
     /// Chooses one of the target's partitions: `transfer::spread_of_position` or `spread_of_group`.
     pub(crate) spread: u64,
 }
 
-/// What a receive did.
+/// The result of a receive.
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     pub(crate) claimed: Vec<Claim>,
@@ -103,6 +102,6 @@ pub(crate) struct Received {
     pub(crate) dead: Vec<DeadLetter>,
 }
 
-/// Dead letters that one receive moves to an outbox at most, so that one command has a bounded cost. The next receive
-/// goes on with the rest: the queue still counts as claimable, and wakes a waiting receiver.
+/// Maximum number of dead letters that one receive moves to an outbox, which bounds the command's cost. The next
+/// receive continues with the rest: the queue stays claimable, and wakes a waiting receiver.
 pub(crate) const DEAD_LETTERS_PER_RECEIVE_MAX: usize = 256;

@@ -1,8 +1,8 @@
-//! Detects what a newer version wrote and this version does not know.
+//! Detects data that was written by a newer version and that this version does not support.
 //!
-//! Protobuf silently drops fields and commands that it does not know, and then two replicas of different versions would
-//! make different states of one log. What was dropped is missing when the message is encoded again, so its length shows
-//! the loss: all versions encode by the same rules. Used for proposals and for a snapshot's rows.
+//! Protobuf silently drops unknown fields and commands, so replicas of different versions would derive different states
+//! from the same log. All versions encode by the same rules, so a dropped field makes the re-encoded message shorter
+//! than the original. Proposals and snapshot rows are checked this way.
 
 use bytes::Bytes;
 use prost::Message;
@@ -11,17 +11,18 @@ use thiserror::Error;
 use crate::format::FORMAT;
 use crate::proto::{Proposal, command};
 
-/// A message was written by a newer version, or is no message at all.
+/// A log entry was written by a newer version, or is malformed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "the Raft log contains an unsupported command from a newer version of Levada; upgrade this node to at least the version that the other nodes run ({0})"
 )]
 pub struct NotKnown(String);
 
-/// Reads what a Raft entry carries.
+/// Decodes the proposal in a Raft entry.
 ///
 /// # Errors
-/// [`NotKnown`]: applying what is left of it would make another state than the other replicas have.
+/// [`UnsupportedEntry`] if the proposal cannot be fully decoded. Applying the rest would diverge from the other
+/// replicas.
 pub fn read_proposal(encoded: Bytes) -> Result<Proposal, NotKnown> {
     let length = encoded.len();
     let proposal = Proposal::decode(encoded).map_err(|e| NotKnown(e.to_string()))?;
@@ -43,7 +44,7 @@ pub fn read_proposal(encoded: Bytes) -> Result<Proposal, NotKnown> {
     )))
 }
 
-/// Whether a message that was decoded from `length` bytes has all that was in them.
+/// Whether a message that was decoded from `length` bytes has lost no unknown fields.
 pub(crate) fn is_whole(message: &impl Message, length: usize) -> bool {
     message.encoded_len() == length
 }
@@ -67,13 +68,13 @@ mod tests {
     }
 
     #[test]
-    fn what_this_version_wrote_is_known() {
+    fn proposal_from_this_version_is_accepted() {
         assert!(read_proposal(proposal().into()).is_ok());
         assert!(read_proposal(Bytes::new()).is_ok());
     }
 
     #[test]
-    fn a_later_format_is_seen() {
+    fn upgrade_to_unsupported_format_is_rejected() {
         let raise = |format| {
             let kind = Some(command::Kind::RaiseFormat(RaiseFormat { format }));
             let commands = vec![Command { kind }];
@@ -89,17 +90,17 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_command_and_an_unknown_field_are_seen() {
-        // Field 2,000 with an empty message: a command of a later version, as `Command.kind` has them.
+    fn unknown_command_or_field_is_rejected() {
+        // Field 2,000 with an empty message, which is how a later version would add a command to `Command.kind`.
         let unknown = [0x82, 0x7d, 0x00];
         let mut with_command = proposal();
-        // Field 4 of a proposal are its commands.
+        // Field 4 of a proposal is `commands`.
         with_command.extend([0x22, unknown.len() as u8]);
         with_command.extend(unknown);
         assert_eq!(
             Proposal::decode(&*with_command).unwrap().commands.len(),
             2,
-            "it is one more command, of no kind"
+            "it decodes as an extra command without a kind"
         );
         let mut with_field = proposal();
         with_field.extend(unknown);

@@ -1,26 +1,27 @@
 //! Derives a partition's configuration of a queue, shard, table or topic from its row in the catalog.
 //!
-//! Called by the cluster when it configures a partition. A queue's configuration depends on its row and on the row of
-//! its redrive target only, and the row's version rises with both: equal versions mean equal configurations.
+//! Called by the cluster when it configures a partition. A queue's configuration depends only on its row and on the row
+//! of its redrive target. The row's version increases when either changes, so equal versions mean equal configurations.
 
 use levada_types::limits;
 
 use crate::catalog::{Catalog, attribute, is_fifo, redrive_policy};
 use crate::proto;
 
-/// The parts with which a cluster creates a standard topic, a standard queue or a high-throughput FIFO queue.
+/// The initial number of partitions of a standard topic, a standard queue or a high-throughput FIFO queue.
 pub const QUEUE_PARTS: usize = 3;
 
-/// The configuration of a queue whose messages are spread over `parts` partitions.
+/// The configuration of a queue that is spread over `partition_count` partitions.
 ///
-/// Values that are missing or make no sense count as the default. A redrive target that does not exist,
-/// or is of the other kind (FIFO and standard do not mix), is no redrive target.
+/// Missing or invalid values fall back to their defaults. A redrive target is ignored if it does not exist or is of the
+/// other queue type (FIFO or standard).
 pub fn config_of(row: &proto::QueueRow, catalog: &Catalog, parts: usize) -> proto::QueueConfig {
     let ms = |name, default_secs: u32, secs_max: u32| {
         let secs = attribute(row, name).and_then(|value| value.parse::<u32>().ok());
         u64::from(secs.unwrap_or(default_secs).min(secs_max)) * 1000
     };
-    // Further parts add to the in-flight limit. Otherwise, growth would lower it for a backlog in the first parts.
+    // Extra partitions add to the in-flight limit. Otherwise, growth would lower it for a backlog in the first
+    // partitions.
     let parts = parts.clamp(1, QUEUE_PARTS) as u64;
     proto::QueueConfig {
         queue: row.queue,
@@ -51,8 +52,8 @@ pub fn replaced_shards(stream: &proto::StreamRow) -> impl Iterator<Item = u32> +
         .flatten()
 }
 
-/// The configuration of a shard. It is closed as soon as the stream's row has a pending child of it, so that it takes
-/// no record of a key after the child has taken one.
+/// The configuration of a shard. A shard is closed as soon as it has a pending child, so that it cannot accept a record
+/// for a key after the child has accepted one.
 pub fn shard_config_of(stream: &proto::StreamRow, shard: &proto::ShardRow) -> proto::ShardConfig {
     let is_replaced = replaced_shards(stream).any(|number| number == shard.number);
     let limit = |limit: u64| if stream.limited { limit } else { 0 };
@@ -79,7 +80,7 @@ pub fn table_config_of(row: &proto::TableRow) -> proto::TableConfig {
     }
 }
 
-/// The configuration of a topic's parts. An archive policy without a valid number of days counts as no archive.
+/// The configuration of a topic's partitions. An archive policy without a valid number of days disables the archive.
 pub fn topic_config_of(row: &proto::TopicRow) -> proto::TopicConfig {
     const DAY_MS: u64 = 86_400_000;
     let attribute = |name: &str| row.attributes.get(name).map(String::as_str);
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_hold_where_nothing_is_set() {
+    fn unset_attributes_use_defaults() {
         let mut catalog = Catalog::default();
         let row = create(&mut catalog, "a", &[("DelaySeconds", "7")]);
         let config = config_of(&row, &catalog, 7);
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_redrive_target_counts_while_it_exists() {
+    fn redrive_is_configured_only_once_the_target_exists() {
         let arn = "arn:aws:sqs:us-east-1:000000000000:dead";
         let policy = format!(r#"{{"deadLetterTargetArn":"{arn}","maxReceiveCount":2}}"#);
         let mut catalog = Catalog::default();
@@ -182,7 +183,7 @@ mod tests {
         let now = catalog.queue(QueueId(source.queue)).unwrap();
         assert!(
             now.version > source.version,
-            "partitions must hear of the target"
+            "partitions must be reconfigured with the target"
         );
         let redrive = config_of(now, &catalog, 1).redrive.unwrap();
         assert_eq!(

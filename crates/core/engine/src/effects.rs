@@ -1,63 +1,62 @@
-//! What a leader should do after a command was applied. Followers drop all of it but the blocks.
+//! The side effects of applied commands, which the leader acts on. Followers ignore all but the block changes.
 //!
-//! Filled by every part of the engine, read by the replica.
+//! The engine produces them, and the replica consumes them.
 
 use bytes::Bytes;
 use levada_types::{PartitionId, QueueId};
 
 use crate::trace::Arrival;
 
-/// One sealed block: the run of a queue's log that begins at `first`. Unique within a partition.
+/// Identifies a sealed block: the range of a queue's log that starts at `first`. Unique within a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockRef {
-    /// The queue whose log it is a part of.
+    /// The queue whose log contains the block.
     pub queue: QueueId,
-    /// The first position in it.
+    /// The block's first position.
     pub first: u64,
 }
 
-/// A block that has just left memory.
+/// A block that was just sealed and is no longer in the engine's memory.
 #[derive(Clone, Debug)]
 pub struct SealedBlock {
-    /// Its name.
+    /// The block's identity.
     pub block: BlockRef,
-    /// Position and encoded `proto::Record` of each message in it that was live, in order.
+    /// The position and encoded `proto::Record` of each message that was live, in order.
     pub records: Vec<(u64, Bytes)>,
 }
 
 /// What the replica should do because of the commands that were applied.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// Queues, and how many of their messages became claimable. A queue may stand here more than
-    /// once: the counts add up.
+    /// The number of messages that became claimable, by queue. A queue may appear more than once; its counts add up.
     pub wake: Vec<(QueueId, u32)>,
-    /// Queues, and how many of their messages reached the end of their retention period.
+    /// The number of messages that reached the end of their retention period, by queue.
     pub expired: Vec<(QueueId, u64)>,
     /// Traced messages that entered a queue through an outbox.
     pub arrivals: Vec<Arrival>,
-    /// Blocks that left memory. Every replica keeps them until they are dropped. One may be in
-    /// `dropped` as well: sealed first, then dropped.
+    /// Newly sealed blocks. Every replica stores them until they are dropped. A block can also appear in `dropped`, if
+    /// it was sealed and then dropped.
     pub sealed: Vec<SealedBlock>,
     /// The shard, position and payload of each new stream record. Its encoded `proto::Record` ends with the payload.
     pub payloads: Vec<(QueueId, u64, Bytes)>,
-    /// Blocks in which nothing is live any more.
+    /// Blocks that no longer contain a live record.
     pub dropped: Vec<BlockRef>,
     /// Blocks that an object has replaced. A replica retains them until its next checkpoint.
     pub tiered: Vec<BlockRef>,
-    /// Partitions for which the outbox got something, each once.
+    /// Destination partitions that have new outbox items, without duplicates.
     pub outbox: Vec<PartitionId>,
-    /// Queues whose catalog row changed (or went), each once.
+    /// Queues whose catalog row was changed or deleted, each once.
     pub catalog_queues: Vec<QueueId>,
     /// Partitions whose catalog row changed, each once.
     pub catalog_partitions: Vec<PartitionId>,
     /// The kind and name of each value that was written or deleted.
     pub catalog_values: Vec<(String, String)>,
-    /// Something else in the catalog changed: a member or a move task.
+    /// Whether a member or a move task changed in the catalog.
     pub catalog_other: bool,
 }
 
 impl Effects {
-    /// Notes that `count` messages of `queue` became claimable.
+    /// Records that `count` messages of `queue` became claimable.
     pub(crate) fn add_wake(&mut self, queue: QueueId, count: u32) {
         match self.wake.last_mut() {
             _ if count == 0 => {}
@@ -66,21 +65,21 @@ impl Effects {
         }
     }
 
-    /// Notes that `count` messages of `queue` expired.
+    /// Records that `count` messages of `queue` expired.
     pub(crate) fn add_expired(&mut self, queue: QueueId, count: u64) {
         if count > 0 {
             self.expired.push((queue, count));
         }
     }
 
-    /// Notes that the row of a partition changed.
+    /// Records that the row of a partition changed.
     pub(crate) fn add_partition(&mut self, partition: PartitionId) {
         if !self.catalog_partitions.contains(&partition) {
             self.catalog_partitions.push(partition);
         }
     }
 
-    /// Notes that there is something to hand on to partition `to`.
+    /// Records that the outbox has a new item for partition `to`.
     pub(crate) fn add_outbox(&mut self, to: PartitionId) {
         if !self.outbox.contains(&to) {
             self.outbox.push(to);

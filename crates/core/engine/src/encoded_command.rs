@@ -1,7 +1,7 @@
-//! A command in the form that it has in a proposal.
+//! A command that is pre-encoded for inclusion in a proposal.
 //!
-//! Whoever makes a command encodes it, while its payloads are in that core's cache. A lane only joins the bytes, and a caller
-//! that may have to send it again keeps them and no copy of the command.
+//! The caller encodes a command while its payloads are still in that CPU core's cache. The proposal queue only
+//! concatenates the bytes, and a caller that may need to retry retains the bytes instead of a copy of the command.
 
 use bytes::Bytes;
 use levada_types::QueueId;
@@ -9,7 +9,7 @@ use prost::Message as _;
 
 use crate::proto::{Command, FencedSend, Proposal, command};
 
-/// The number of `commands` in [`Proposal`], where it is the last field.
+/// The field number of `commands` in [`Proposal`], where it is the last field.
 const COMMANDS_FIELD: u32 = 4;
 
 /// One command, encoded. Clones share the bytes.
@@ -19,7 +19,7 @@ pub struct EncodedCommand {
     summary: Summary,
 }
 
-/// The facts that a lane uses to batch a command.
+/// The properties that the proposal queue uses to batch a command.
 #[derive(Clone, Copy, Debug)]
 enum Summary {
     Send { queue: QueueId, messages: usize },
@@ -54,7 +54,7 @@ impl From<command::Kind> for EncodedCommand {
 }
 
 impl EncodedCommand {
-    /// The bytes that it takes in a proposal.
+    /// The command's size in a proposal, in bytes.
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
@@ -82,7 +82,7 @@ impl EncodedCommand {
         matches!(self.summary, Summary::Delete)
     }
 
-    /// Encodes `proposal` with `commands` behind those that it has.
+    /// Encodes `proposal`, with `commands` appended to its own commands.
     pub fn join(commands: &[Self], proposal: &Proposal) -> Bytes {
         let size = proposal.encoded_len() + commands.iter().map(Self::size).sum::<usize>();
         let mut bytes = Vec::with_capacity(size);
@@ -100,7 +100,7 @@ mod tests {
     use crate::proto::{NewMessage, Send, Tick};
 
     #[test]
-    fn joined_commands_are_the_bytes_of_a_proposal_that_has_them() {
+    fn joined_commands_equal_the_encoded_proposal() {
         let messages = [0, 100, 20_000].map(|bytes| NewMessage {
             payload: vec![7; bytes].into(),
             ..NewMessage::default()

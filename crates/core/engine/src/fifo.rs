@@ -1,14 +1,13 @@
-//! A FIFO queue's part in one partition: groups in order, one in-flight batch a group.
+//! One partition of a FIFO queue. Each message group is delivered in order, with one batch in flight at a time.
 //!
-//! - A group is *blocked* while anything that was sent before its first waiting message is in flight; then none of its
-//!   messages can be claimed. Free groups take turns (`groups.rs`). A receive claims what it can of one group before it
-//!   goes on to the next: all up to the group's first message in flight. A message whose claim ends without a delete
-//!   returns to its position in its group.
-//! - A claim is identified by position and generation (the receive count it was made with). Only the current claim of a
-//!   message can delete or change it: otherwise two consumers could work on one group.
-//! - A message that was ever claimed has an entry in `flights` or in `returned`; one that has neither
-//!   was never claimed or is gone.
-//! - The delay is the queue's and applies from each message's send (`delay.rs`), so it keeps order.
+//! - A group is *blocked*, and cannot be claimed from, while a message sent before its first waiting message is in
+//!   flight. Free groups are served round-robin (`groups.rs`). A receive drains one group, up to its first in-flight
+//!   message, before moving to the next. A message whose claim ends without a delete returns to its position in its
+//!   group.
+//! - A claim is identified by position and generation (the receive count at the time). Only a message's current claim
+//!   can delete or change it. Otherwise two consumers could work on one group.
+//! - A message that was ever claimed is in `claims` or in `returned`, until it is removed.
+//! - The delay is set per queue and counts from each message's send time (`delay.rs`), so it preserves order.
 //!
 //! Payloads are in the log. Called by the partition, which also puts the dead letters into outboxes.
 
@@ -46,24 +45,24 @@ use crate::proto::{
 use crate::transfer::spread_of_group;
 use crate::view::{Counts, Waiting};
 
-/// A message in flight.
+/// The claim on an in-flight message.
 #[derive(Clone, Debug)]
 struct Flight {
     group: GroupNumber,
     /// Receives including this one; also the claim's generation.
     receive_count: u32,
     first_received_at: Timestamp,
-    /// When this claim was made, or last renewed by a repeated receive attempt.
+    /// When the claim was created, or last renewed by a retried receive attempt.
     received_at: Timestamp,
     visible_at: Timestamp,
-    /// The receive attempt that made the claim, as long as that can be repeated.
+    /// The receive attempt that created the claim, as long as it can be retried.
     attempt: Option<attempts::Key>,
-    /// Its visibility was changed explicitly, so renewals leave it alone.
+    /// Its visibility was changed explicitly, so renewals do not override it.
     is_explicit: bool,
     repeats: Repeats,
 }
 
-/// A message that was received and waits again.
+/// A message that was received and is waiting again.
 #[derive(Clone, Copy, Debug)]
 struct Returned {
     receive_count: u32,
@@ -71,7 +70,7 @@ struct Returned {
     repeats: Repeats,
 }
 
-/// What could be claimed before a message leaves the in-flight state, to see what that makes claimable.
+/// What was claimable before a claim ended, used to compute how many receivers to wake.
 #[derive(Clone, Copy, Debug)]
 struct Claimable {
     count: u32,
@@ -94,8 +93,8 @@ pub(crate) struct FifoQueue {
 }
 
 impl FifoQueue {
-    /// Adds a message from another queue or from a topic. It counts as sent now, and is not checked for duplicates:
-    /// that was done where it was sent or published.
+    /// Adds a message from another queue or a topic, with the current time as its send time. It was already
+    /// deduplicated where it was sent or published.
     pub(crate) fn deliver(&mut self, context: &mut CommandContext<'_>, mut record: Record) {
         record.sent_at = context.at.as_millis();
         self.append(context, record);
@@ -113,7 +112,7 @@ impl FifoQueue {
         context.log.append(record, context.at, context.effects)
     }
 
-    /// Claims up to `messages_max`, at most 10. Messages that were received too often are returned as dead letters.
+    /// Claims up to `messages_max`, at most 10. Messages at their receive limit are returned as dead letters.
     pub(crate) fn receive(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -132,7 +131,7 @@ impl FifoQueue {
             None => self.claim(context, receive.messages_max, visible_at, attempt),
         };
         if visible_at <= context.at {
-            // A timeout of 0: the messages are visible again, but not to this same receive.
+            // With a timeout of 0, the messages become visible again, but not to this same receive.
             for claim in received.claimed.iter().filter(|c| c.hold.is_none()) {
                 self.give_back(context, claim.position);
             }
@@ -171,12 +170,12 @@ impl FifoQueue {
             self.attempts.insert(context.at, key, positions);
         }
         if received.dead.len() >= DEAD_LETTERS_PER_RECEIVE_MAX && self.has_claimable() {
-            context.wake(1); // the receive stopped for its cost, not for want of messages
+            context.wake(1); // the receive stopped at its cost limit, and messages remain
         }
         received
     }
 
-    /// Claims what it can of one group.
+    /// Claims as many messages as possible from one group.
     fn serve(
         &mut self,
         context: &CommandContext<'_>,
@@ -230,7 +229,7 @@ impl FifoQueue {
         }
     }
 
-    /// Renews the claims of a receive attempt that can be repeated, for another full visibility timeout.
+    /// Handles a retried receive attempt: renews its claims for another full visibility timeout.
     fn repeat(
         &mut self,
         context: &CommandContext<'_>,
@@ -257,7 +256,7 @@ impl FifoQueue {
         Some(claims)
     }
 
-    /// Deletes a message, if the receipt is that of its current claim.
+    /// Deletes a message, if the receipt belongs to its current claim.
     pub(crate) fn delete(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -275,7 +274,7 @@ impl FifoQueue {
         }
     }
 
-    /// Moves the end of a claim; 0 ends it now.
+    /// Changes a claim's visibility timeout. A timeout of 0 ends the claim.
     pub(crate) fn change_visibility(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -321,7 +320,7 @@ impl FifoQueue {
         }
     }
 
-    /// Returns a message in flight to its group. For `behind` see [`Groups::give_back`].
+    /// Returns an in-flight message to its group. For `after` see [`Groups::return_message`].
     fn requeue(&mut self, context: &mut CommandContext<'_>, position: u64, behind: u64) {
         let before = self.claimable_before(context, position);
         let Some(flight) = self.end_flight(position) else {
@@ -349,8 +348,7 @@ impl FifoQueue {
         self.wake_after(context, there.then_some(flight.group), before);
     }
 
-    /// What could be claimed while the message at `position` is in flight: of its own group, and by the in-flight
-    /// limit.
+    /// Captures the claimable count of the message's group, and whether the in-flight limit is reached.
     fn claimable_before(&self, context: &CommandContext<'_>, position: u64) -> Claimable {
         let end = self.delay.visible_below();
         let flight = self.flights.get(&position);
@@ -360,9 +358,8 @@ impl FifoQueue {
         }
     }
 
-    /// Wakes receivers after a message has left the in-flight state. `group` is its group, if that still exists. If the
-    /// group has no more claimable messages than before, another group may have waited for room below the in-flight
-    /// limit.
+    /// Wakes receivers after a claim has ended. `group` is the message's group, if it still exists. Even if that group
+    /// gained no claimable messages, the in-flight limit may have been blocking another group.
     fn wake_after(
         &self,
         context: &mut CommandContext<'_>,
@@ -384,8 +381,7 @@ impl FifoQueue {
         Some(flight)
     }
 
-    /// Ends the claims, delays and retentions that are due by `context.at`, and forgets old deduplication ids and
-    /// attempts.
+    /// Ends the claims, delays and retentions due by `context.at`, and evicts old deduplication IDs and attempts.
     pub(crate) fn advance(&mut self, context: &mut CommandContext<'_>) {
         self.deduplication.forget(context.at);
         self.attempts.forget(context.at);
@@ -473,18 +469,18 @@ impl FifoQueue {
         context.log.purge(context.effects);
     }
 
-    /// When `advance` has something to do next.
+    /// The next time at which `advance` has work to do.
     pub(crate) fn next_due(&self, config: &QueueConfig, log: &Log) -> Option<Timestamp> {
         let claims = self.timers.first().map(|(visible_at, _)| *visible_at);
         let delays = self.delay.next_due(config.delay_ms);
         let expiry = log.next_expiry(config.retention_ms);
-        // The end of the last deduplication window and not of the first: each send forgets old ids anyway, so time only
-        // has to free the table of a queue that is not used any more.
+        // Use the end of the last deduplication window, not the first. Each send evicts old IDs anyway, so the timer
+        // only has to free the table of an idle queue.
         let idle = self.deduplication.last_end();
         [claims, delays, expiry, idle].into_iter().flatten().min()
     }
 
-    /// How many messages it holds. Those of a blocked group are ready, as AWS counts them.
+    /// The message counts. As in AWS, the messages of a blocked group count as ready.
     pub(crate) fn counts(&self) -> Counts {
         let delayed = self.delay.delayed();
         let ready = self.groups.waiting() - delayed;
@@ -495,7 +491,7 @@ impl FifoQueue {
         }
     }
 
-    /// Whether a receive would find something (the in-flight limit aside).
+    /// Whether a receive would find a message, ignoring the in-flight limit.
     pub(crate) fn has_claimable(&self) -> bool {
         self.groups.next().is_some()
     }
@@ -522,7 +518,7 @@ impl FifoQueue {
             .collect()
     }
 
-    /// Up to `max` ready messages from a position on, lowest first; those of a blocked group too.
+    /// Up to `max` ready messages starting at `from`, in position order, including those of blocked groups.
     pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<Waiting> {
         let range = from..self.delay.visible_below();
         let found = self.groups.waiting_in(range, max).into_iter();
@@ -538,9 +534,9 @@ impl FifoQueue {
         waiting.collect()
     }
 
-    /// Removes the message at `position`, whose record stays live: a ready one, or with a `generation` the one of that
-    /// claim. `false` if there is no such message. Only the first message of a free group counts as ready, so a move
-    /// task keeps the order within a group.
+    /// Removes a message from the index and leaves its record live. With `generation` 0 it must be ready, otherwise
+    /// claimed with that generation. Returns `false` if not. Only the first message of a free group counts as ready, so
+    /// a move task preserves the order within a group.
     pub(crate) fn take(
         &mut self,
         context: &mut CommandContext<'_>,

@@ -1,10 +1,10 @@
-//! The formats of a partition: by which rules it applies commands, and how its rows are written.
+//! Partition formats. A format determines how a partition applies commands and encodes its snapshot.
 //!
-//! A partition begins with the first format. Its leader raises it by a command once every member knows the next one, so
-//! that replicas of two versions make the same state of the same log. A version reads every format up to its newest,
-//! and refuses the rows of a later one.
+//! A partition starts in format 1. Its leader raises the format with a command once every member supports the next one,
+//! so that replicas of different versions derive the same state from the same log. A version reads every format up to
+//! its newest, and rejects snapshots of a later one.
 
-/// The newest format that this version knows.
+/// The newest format that this version supports.
 pub const FORMAT: u32 = 7;
 /// The first format whose catalog stores values.
 pub const VALUES_FORMAT: u32 = 3;
@@ -15,7 +15,7 @@ pub const RENEWAL_FORMAT: u32 = 6;
 /// The first format whose blocks can refer to payloads in the Raft log.
 pub const LINKED_BLOCKS_FORMAT: u32 = 6;
 
-/// The first format in which queues and topics can gain parts.
+/// The first format in which queues and topics can gain partitions.
 pub const GROWTH_FORMAT: u32 = 6;
 
 /// The first format with implicit queues and stored fan-outs.
@@ -38,7 +38,7 @@ impl Format {
     /// The format of a new partition.
     pub(crate) const FIRST: Self = Self(1);
 
-    /// The format of that number, if this version knows it.
+    /// The format with this number, if this version supports it.
     pub(crate) fn of(number: u64) -> Option<Self> {
         let number = u32::try_from(number).ok()?;
         (Self::FIRST.0..=FORMAT)
@@ -50,8 +50,8 @@ impl Format {
         self.0
     }
 
-    /// Whether a message whose claim ended without a delete is served behind those that wait, and a dead letter carries
-    /// the time of its first receive.
+    /// Whether a message whose claim ended without a delete is redelivered after the waiting messages, and a dead
+    /// letter carries the time of its first receive.
     pub(crate) fn has_turns(self) -> bool {
         self.0 >= 2
     }

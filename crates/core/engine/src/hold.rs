@@ -1,8 +1,9 @@
-//! Holds: a short claim whose expiry would create a dead letter lasts until its node reports whether it was delivered.
+//! Holds: a short claim whose expiry would create a dead letter is extended until its node reports whether it was
+//! delivered.
 //!
 //! Without a hold, a visibility timeout could expire during an election, and the next receive would move the message to
-//! the dead-letter queue before its release arrived (ADR 84). A hold is only a later end of the claim: the receive returns
-//! the requested end, and `ResolveClaims` brings it back.
+//! the dead-letter queue before its release arrived (ADR 84). A hold only postpones the end of the claim: the receive
+//! returns the requested end, and `ResolveClaims` restores it.
 
 use levada_types::Timestamp;
 
@@ -13,7 +14,7 @@ use crate::proto::Hold;
 const HOLD_MS: u64 = 15_000;
 
 impl Hold {
-    /// The hold of a claim that is made at `at` and uses up the message's receives.
+    /// The hold for a claim that is created at `at` and reaches the message's receive limit.
     pub(crate) fn of_last_claim(
         format: Format,
         at: Timestamp,
@@ -31,13 +32,14 @@ impl Hold {
         hold.map_or(visible_at, |hold| Timestamp::from_millis(hold.until))
     }
 
-    /// Ends the hold of a claim that lasts until `end`, and returns its new end. A changed visibility timeout stays.
+    /// Ends the hold of a claim that lasts until `end`, and returns its new end. Preserves a changed visibility
+    /// timeout.
     pub(crate) fn lift(hold: Option<Self>, end: Timestamp) -> Timestamp {
         hold.filter(|hold| hold.until == end.as_millis())
             .map_or(end, |hold| Timestamp::from_millis(hold.visible_at).min(end))
     }
 
-    /// Whether the receive asked for a visibility timeout of 0.
+    /// Whether the receive requested a visibility timeout of 0.
     pub const fn has_zero_timeout(&self) -> bool {
         self.until.saturating_sub(self.visible_at) >= HOLD_MS
     }

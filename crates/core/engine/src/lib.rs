@@ -1,12 +1,11 @@
-//! The deterministic core: what a partition holds, and what each command does to it.
+//! The deterministic state machine of a partition.
 //!
-//! Nothing here knows clocks, randomness, tokio, files, sockets or AWS wire forms. The same commands
-//! at the same stamps give the same bytes on every replica and in every replay.
+//! This crate uses no clocks, randomness, tokio, files, sockets or AWS wire formats. The same commands with the same
+//! timestamps produce the same bytes on every replica and in every replay.
 //!
-//! [`Partition::apply`] is the only way in. It answers one [`proto::Outcome`] for each command and
-//! says in [`Effects`] what the leader should do next; followers drop them. [`Partition::snapshot`]
-//! and [`Partition::restore`] carry the whole state as rows; payloads that left memory are blocks,
-//! which the layer above keeps.
+//! [`Partition::apply`] is the only entry point for commands. It returns one [`proto::Outcome`] per command, and
+//! reports follow-up work for the leader in [`Effects`]. [`Partition::snapshot`] and [`Partition::restore`] convert the
+//! whole state to and from rows. Payloads that no longer fit in memory are emitted as blocks, which the replica stores.
 
 mod blobs;
 pub mod catalog;

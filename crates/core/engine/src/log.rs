@@ -1,17 +1,13 @@
-//! One queue's log in one partition: its positions, the newest records in memory, and an index of the blocks that hold
-//! the rest.
+//! The log of one queue partition: the newest records in memory, and an index of the blocks that hold the rest.
 //!
-//! Positions rise from 1. The newest records, encoded, are the *tail*; when it grows past a bound
-//! its live records are sealed into a block, which leaves the engine through `Effects::sealed`.
-//! Of a block only its extent and its number of live records stay. When that reaches 0 the block
-//! is dropped. The log never needs a payload again.
+//! Positions start at 1. The newest encoded records form the *tail*. When the tail exceeds its limit, its live records
+//! are sealed into a block and emitted through `Effects::sealed`. The log retains only a block's extent and live count,
+//! drops the block when that count reaches 0, and never reads its payloads again.
 //!
-//! A position is *live* from `append` until `mark_dead`, `expire_through` or `purge`; the queue's index decides when,
-//! the log counts. An outbox item holds its position (`hold`): the position then stays live through retention and
-//! purge, until it has been released as often as it was held.
+//! A position is *live* from `append` until `mark_dead`, `expire_through` or `purge`, which the queue's index calls. An
+//! outbox item can `hold` a position, which then survives retention and purge until every hold is released.
 //!
-//! Retention uses a sparse index of time: messages appended within one second expire together, when the last of them is
-//! due (see [`expiry`]).
+//! Retention uses a sparse time index: messages appended in the same second expire together (see [`expiry`]).
 
 mod footprint;
 mod recovery;
@@ -30,25 +26,24 @@ use crate::proto::Record;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 use crate::view::{Location, LogSlice};
 
-/// Live bytes of a tail beyond which it is sealed: large enough that writing a block is a
-/// sequential write, small enough that a thousand queues' tails fit in memory.
+/// The live bytes beyond which the tail is sealed: large enough for a block to be a sequential write, and small enough
+/// for the tails of a thousand queues to fit in memory.
 const SEAL_BYTES: usize = 256 * 1024;
-/// Positions that a tail spans at most, so that one old message cannot keep a slot for each of
-/// millions that came and went after it.
+/// Maximum number of positions in the tail, so that one old message cannot pin the slots of millions of deleted ones.
 const TAIL_SPAN_MAX: usize = 16 * 1024;
 /// Messages appended within this time expire together.
 const EXPIRY_QUANTUM_MS: u64 = 1_000;
 
-/// More positions than any log will have; a row with more is damaged.
+/// An upper bound that no real log reaches. A snapshot row beyond it is corrupt.
 const POSITION_MAX: u64 = 1 << 56;
 
-/// Parts of the log's rows in a snapshot.
+/// Sections of the log's rows in a snapshot.
 pub(crate) const PART_HEADER: u8 = 0x02;
 pub(crate) const PART_BLOCKS: u8 = 0x03;
 pub(crate) const PART_TIMES: u8 = 0x04;
 pub(crate) const PART_TAIL: u8 = 0x05;
 
-/// The second (since the epoch) that a stamp falls in.
+/// The second (since the epoch) that contains `at`.
 pub(crate) fn quantum_of(at: Timestamp) -> u64 {
     at.as_millis() / EXPIRY_QUANTUM_MS
 }
@@ -62,7 +57,7 @@ fn end_of(quantum: u64, quantum_ms: u64) -> Timestamp {
     Timestamp::from_millis(quantum.saturating_add(1).saturating_mul(quantum_ms))
 }
 
-/// What the engine knows of a sealed block; its first position is its key.
+/// The metadata of a sealed block, which is keyed by its first position.
 #[derive(Clone, Copy, Debug)]
 struct BlockMeta {
     last: u64,
@@ -72,7 +67,7 @@ struct BlockMeta {
 /// A queue's log, or a shard's.
 pub(crate) struct Log {
     queue: QueueId,
-    /// What is appended within this time expires together.
+    /// Records appended within this interval expire together.
     quantum_ms: u64,
     /// The position that the next record gets.
     next: u64,
@@ -84,12 +79,12 @@ pub(crate) struct Log {
     tail: VecDeque<Option<Bytes>>,
     /// Bytes of the live records in the tail.
     tail_bytes: usize,
-    /// Sealed blocks with something live, by first position.
+    /// Sealed blocks with at least one live record, by first position.
     blocks: BTreeMap<u64, BlockMeta>,
-    /// (first position, quantum) of each quantum of time in which something was appended; both rise. Entries whose
-    /// positions are all dead are trimmed at the front.
+    /// The time index: (first position, quantum) for each time quantum with an append, both increasing. Leading entries
+    /// are trimmed once all their positions are dead.
     times: VecDeque<(u64, u64)>,
-    /// Live positions that outboxes refer to, and how often.
+    /// Reference counts of the live positions that outboxes refer to.
     held: BTreeMap<u64, u32>,
 }
 
@@ -98,8 +93,7 @@ impl Log {
         Self::with_quantum(queue, EXPIRY_QUANTUM_MS)
     }
 
-    /// A log whose records expire together if they were appended within `quantum_ms`; the longer that is, the smaller
-    /// is the index of time.
+    /// A log whose records expire together if appended within `quantum_ms`. A longer quantum shrinks the time index.
     pub(crate) fn with_quantum(queue: QueueId, quantum_ms: u64) -> Self {
         Self {
             queue,
@@ -120,8 +114,7 @@ impl Log {
         self.queue
     }
 
-    /// Whether a position is live. In a sealed block single positions are not tracked: `true` for all that a kept block
-    /// spans.
+    /// Whether a position is live. Sealed blocks do not track single positions, so their whole extent counts as live.
     pub(crate) fn is_live(&self, position: u64) -> bool {
         match position.checked_sub(self.tail_first) {
             Some(slot) => {
@@ -139,8 +132,7 @@ impl Log {
         self.next
     }
 
-    /// Appends a record, setting its `position`, which it returns. May seal the tail.
-    /// `at` never runs back.
+    /// Appends a record, and sets and returns its position. The tail may become sealed. `at` must not decrease.
     pub(crate) fn append(
         &mut self,
         mut record: Record,
@@ -163,7 +155,7 @@ impl Log {
         position
     }
 
-    /// Uses up a position for a message that is not kept, and returns it. May seal the tail.
+    /// Consumes a position for a message that is not stored, and returns it. The tail may become sealed.
     pub(crate) fn skip(&mut self, effects: &mut Effects) -> u64 {
         let position = self.next;
         self.next += 1;
@@ -209,7 +201,7 @@ impl Log {
         Record::decode(encoded).ok()
     }
 
-    /// Where the payload of `position` is; `None` if it is certainly gone.
+    /// The location of the payload at `position`; `None` if it is known to be deleted.
     pub(crate) fn locate(&self, position: u64) -> Option<Location> {
         if position >= self.tail_first {
             return self.record(position).map(Location::Tail);
@@ -259,7 +251,7 @@ impl Log {
         effects.dropped.push(self.block(first));
     }
 
-    /// Drops entries of the index of time whose positions all lie before the first live one.
+    /// Drops the time index entries that lie entirely before the first live position.
     fn trim_times(&mut self) {
         let live_from = self.first_live_from();
         if live_from == self.next {
@@ -274,7 +266,7 @@ impl Log {
         }
     }
 
-    /// No live position is lower than this one.
+    /// A lower bound of the live positions.
     pub(crate) fn first_live_from(&self) -> u64 {
         self.blocks
             .keys()
@@ -283,7 +275,7 @@ impl Log {
             .unwrap_or(self.tail_first)
     }
 
-    /// Keeps `position` live for one more outbox item.
+    /// Adds an outbox reference to `position`, which keeps it live.
     pub(crate) fn hold(&mut self, position: u64) {
         let count = self.held.entry(position).or_default();
         *count = count.saturating_add(1);
@@ -338,8 +330,7 @@ impl Log {
         end_of(quantum, self.quantum_ms).plus_millis(retention_ms)
     }
 
-    /// Bounds for the position of the first record that was appended at `at` or later: it is not below the first one,
-    /// and not above the second.
+    /// Inclusive lower and upper bounds for the position of the first record that was appended at or after `at`.
     pub(crate) fn first_since(&self, at: Timestamp) -> (u64, u64) {
         let quantum = at.as_millis() / self.quantum_ms;
         let index = self.times.partition_point(|(_, q)| *q < quantum);
@@ -350,8 +341,8 @@ impl Log {
         }
     }
 
-    /// Encoded records in memory from `position` on: at most `max`, and of at most `bytes_max` bytes together unless
-    /// the first alone has more.
+    /// Up to `max` encoded in-memory records from `position` on. Their total size is at most `bytes_max`, unless the
+    /// first alone is larger.
     pub(crate) fn tail_from(&self, position: u64, max: usize, bytes_max: usize) -> Vec<Bytes> {
         let from = position.saturating_sub(self.tail_first) as usize;
         let mut bytes = 0;
@@ -366,8 +357,7 @@ impl Log {
         found
     }
 
-    /// Records from `position` on: those that `tail_from` returns, or the block in which they begin. Positions without
-    /// a record are skipped.
+    /// Records from `position` on: those that `tail_from` returns, or the block in which they start. Skips gaps.
     pub(crate) fn slice(&self, position: u64, max: usize, bytes_max: usize) -> LogSlice {
         let begins_in = self.block_of(position).map(|first| self.block(first));
         match begins_in.or_else(|| self.block_behind(position)) {
@@ -376,7 +366,7 @@ impl Log {
         }
     }
 
-    /// The next block that begins behind `position`.
+    /// The first block that starts after `position`.
     pub(crate) fn block_behind(&self, position: u64) -> Option<BlockRef> {
         let behind = (Bound::Excluded(position), Bound::Unbounded);
         let (first, _) = self.blocks.range(behind).next()?;
@@ -390,9 +380,8 @@ impl Log {
         }
     }
 
-    /// Marks everything up to `position` dead except held positions. This handles whole blocks and the tail. If a block
-    /// extends beyond `position`, its first position is returned, and the caller calls `mark_dead` for what was live in
-    /// it up to `position`.
+    /// Marks everything up to `position` dead in whole blocks and the tail, except held positions. If a block extends
+    /// beyond `position`, returns its first position; the caller must `mark_dead` its live records up to `position`.
     #[must_use]
     pub(crate) fn expire_through(&mut self, position: u64, effects: &mut Effects) -> Option<u64> {
         let straddling = self.expire_prefix(position, effects);
@@ -446,12 +435,12 @@ impl Log {
         );
     }
 
-    /// Drops all blocks, with held positions too: the queue was dropped.
+    /// Drops all blocks, even those with held positions. Called when the queue is dropped.
     pub(crate) fn drop_all(self, effects: &mut Effects) {
         effects.dropped.extend(self.blocks());
     }
 
-    /// When the message at `position` was appended, to the quantum; `None` if the index of time has no entry for it.
+    /// When the message at `position` was appended, rounded down to the quantum; `None` if it is not in the time index.
     pub(crate) fn time_of(&self, position: u64) -> Option<Timestamp> {
         let after = self.times.partition_point(|(first, _)| *first <= position);
         let (_, quantum) = self.times.get(after.checked_sub(1)?)?;
@@ -473,7 +462,7 @@ impl Log {
         self.held.len() as u64
     }
 
-    /// Every sealed block with something live.
+    /// Every sealed block with a live record.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = BlockRef> + '_ {
         self.blocks.keys().map(|first| self.block(*first))
     }
@@ -501,7 +490,7 @@ impl Log {
         }
     }
 
-    /// Reads one row of `encode`; they come in order. `suffix` is the row's number or position.
+    /// Reads one row that `encode` wrote. Rows arrive in key order. `suffix` is the row's index or position.
     pub(crate) fn load(
         &mut self,
         part: u8,

@@ -1,21 +1,21 @@
-//! The order in which messages, or the groups of a FIFO queue, are served when some of them have been received before.
+//! The delivery order of messages, or of FIFO groups, when some of them have been received before.
 //!
-//! A message that was never received is ordered by its position in the log. One whose claim ended without a delete goes
-//! behind all that was sent by then: a message that fails again and again does not delay the others, and it is not
-//! starved, because what is ahead of it does not grow.
+//! A message that was never received is ranked by its log position. A message whose claim ended without a delete is
+//! ranked after all messages sent up to then. A repeatedly failing message therefore does not delay the others, and it
+//! is not starved, because no later message is ranked ahead of it.
 
-/// A place in the order of service.
+/// A sort key that determines the delivery order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place {
-    /// Every position up to this one comes first.
+    /// All positions up to this one are delivered first.
     pub(crate) behind: u64,
-    /// Orders messages with the same `behind`: rises with each return. 0: never received, or returned by the rules of
-    /// the first format.
+    /// Breaks ties between equal values of `after`, and increases with each returned message. 0 if the message was
+    /// never received, or was returned in format 1.
     pub(crate) turn: u64,
 }
 
 impl Place {
-    /// The place of a message that was never received.
+    /// The rank of a message that was never received.
     pub(crate) fn at(position: u64) -> Self {
         Self {
             behind: position,
@@ -23,7 +23,7 @@ impl Place {
         }
     }
 
-    /// This place, or that of `position` if this is the default: the first format gives no places.
+    /// This rank, or the rank of `position` if this is the default. Format 1 assigns no ranks.
     pub(crate) fn or_at(self, position: u64) -> Self {
         if self == Self::default() {
             Self::at(position)
@@ -33,15 +33,15 @@ impl Place {
     }
 }
 
-/// Gives places to messages that return from a claim.
+/// Assigns ranks to messages whose claims have ended.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Turns {
-    /// The turn that was given last.
+    /// The last assigned sequence number.
     pub(crate) last: u64,
 }
 
 impl Turns {
-    /// The place behind position `behind` and behind all places given before; the default if `behind` is 0.
+    /// A rank that follows position `after` and all previously assigned ranks. Returns the default if `after` is 0.
     pub(crate) fn next(&mut self, behind: u64) -> Place {
         if behind == 0 {
             return Place::default();

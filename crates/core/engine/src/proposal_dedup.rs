@@ -1,8 +1,8 @@
-//! What a partition remembers of proposals, so that a repeated one is applied once.
+//! Deduplicates proposals, so that a retried proposal is applied only once.
 //!
-//! A *lane* is one process's way to this partition: it numbers its proposals from 1 and may repeat
-//! them, in any order, until it has the answers. Outcomes are kept, without the messages' records,
-//! until the lane says that it has them, or has been idle for [`IDLE_MS`].
+//! A *proposer* is one process's proposal queue for this partition. It numbers its proposals from 1, and may retry them
+//! in any order until it has their outcomes. Outcomes are cached, without the messages' records, until the proposer
+//! acknowledges them or has been idle for [`IDLE_MS`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,41 +13,41 @@ use prost::Message;
 use crate::proto::{Outcome, ReceiveOutcome, outcome};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_part};
 
-/// A lane that has sent nothing for this long is forgotten: far longer than any caller waits.
+/// A proposer that is idle for this long is evicted. It far exceeds any caller's timeout.
 const IDLE_MS: u64 = 600_000;
-/// Outcomes kept for one lane at most; a lane has far fewer proposals under way. Beyond it the
-/// oldest count as answered.
+/// Maximum number of cached outcomes per proposer, which has far fewer proposals in flight. Beyond it, the oldest count
+/// as acknowledged.
 const ANSWERS_PER_LANE_MAX: usize = 4_096;
-/// About what the outcome of one message's send takes.
+/// The approximate size of the outcome of a single-message send.
 const OUTCOME_BYTES: usize = 32;
 
 #[derive(Default)]
 struct Lane {
     last_at: Timestamp,
-    /// Every sequence up to this one was applied and its answer is forgotten.
+    /// Every sequence number up to this one was applied, and its outcomes were evicted.
     forgotten_through: u64,
-    /// By sequence: the encoded outcomes, each with its length before it.
+    /// The encoded outcomes by sequence number, each with a length prefix.
     answers: BTreeMap<u64, Bytes>,
 }
 
 /// Whether a proposal was applied before.
 pub(crate) enum Seen {
-    /// No: apply it, then `remember` it.
+    /// Not applied yet. The caller applies it and then calls `remember`.
     New,
-    /// Yes, and these were its outcomes; empty if the lane has said that it knows them.
+    /// Already applied, with these outcomes. Empty if the proposer has acknowledged them.
     Before(Vec<Outcome>),
 }
 
-/// The lanes that a partition remembers, each with its outcomes.
+/// The known proposers and their cached outcomes.
 #[derive(Default)]
 pub(crate) struct ProposalDedup {
     lanes: BTreeMap<u64, Lane>,
-    /// Lanes by the time of their last proposal.
+    /// Proposers by the time of their last proposal.
     idle: BTreeSet<(Timestamp, u64)>,
 }
 
 impl ProposalDedup {
-    /// Forgets idle lanes.
+    /// Evicts idle proposers.
     pub(crate) fn advance(&mut self, at: Timestamp) {
         while let Some((last_at, origin)) = self.idle.first().copied() {
             if last_at.plus_millis(IDLE_MS) > at {
@@ -58,7 +58,7 @@ impl ProposalDedup {
         }
     }
 
-    /// Looks a proposal up, and forgets what its lane says that it has.
+    /// Looks up a proposal, and evicts the outcomes that its proposer has acknowledged.
     pub(crate) fn look_up(
         &mut self,
         at: Timestamp,
@@ -70,7 +70,7 @@ impl ProposalDedup {
         self.idle.remove(&(lane.last_at, origin));
         self.idle.insert((at, origin));
         lane.last_at = at;
-        // A lane cannot have the answer of the proposal that it is sending.
+        // A proposer cannot acknowledge the proposal that it is sending.
         let answered_through = answered_through.min(sequence.saturating_sub(1));
         if answered_through > lane.forgotten_through {
             lane.forgotten_through = answered_through;
@@ -85,7 +85,7 @@ impl ProposalDedup {
         }
     }
 
-    /// Keeps the outcomes of a proposal that `look_up` said was new.
+    /// Caches the outcomes of a proposal that `lookup` reported as new.
     pub(crate) fn remember(&mut self, origin: u64, sequence: u64, outcomes: &[Outcome]) {
         let Some(lane) = self.lanes.get_mut(&origin) else {
             return;
@@ -113,7 +113,7 @@ impl ProposalDedup {
         }
     }
 
-    /// Reads one row of `Table::Lane` or `Table::Answer`, in order.
+    /// Reads one row of `Table::Proposer` or `Table::Outcome`, in order.
     pub(crate) fn load(
         &mut self,
         table: Table,
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn proposals_that_overtake_each_other_are_applied_once_each() {
+    fn reordered_proposals_are_each_applied_once() {
         let mut r = ProposalDedup::default();
         for sequence in [2, 1, 3] {
             assert!(is_new(&r.look_up(t(1), 9, sequence, 0)));
@@ -208,11 +208,11 @@ mod tests {
         let Seen::Before(outcomes) = r.look_up(t(3), 9, 2, 2) else {
             panic!()
         };
-        assert!(outcomes.is_empty(), "the lane has these");
+        assert!(outcomes.is_empty(), "already acknowledged");
     }
 
     #[test]
-    fn an_idle_lane_is_forgotten_and_a_busy_one_is_not() {
+    fn only_idle_proposers_are_evicted() {
         let mut r = ProposalDedup::default();
         r.look_up(t(0), 1, 1, 0);
         r.remember(1, 1, &[done()]);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_not_remembered() {
+    fn cached_outcomes_omit_records() {
         let claimed = Claimed {
             position: 4,
             receive_count: 1,

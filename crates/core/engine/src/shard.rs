@@ -1,10 +1,10 @@
-//! A shard of a stream: a log whose readers keep their own positions.
+//! A shard of a stream: a log whose readers track their own positions.
 //!
-//! Reading changes nothing and needs no command. Retention shortens the log from the front, by whole minutes: nothing
-//! before `horizon` may be read, though a block that also has later records may still hold it. A closed shard takes no
-//! more records; those that it has still expire.
+//! Reads change no state and need no command. Retention trims the log by whole minutes. Nothing before `horizon` may be
+//! read, although a block that also has later records may still contain it. A closed shard accepts no more records, and
+//! its existing records still expire.
 //!
-//! Queues on the stream claim its records where they are; see [`queue`].
+//! Stream queues claim the shard's records without copying them; see [`queue`].
 
 pub(crate) mod queue;
 
@@ -20,15 +20,16 @@ use crate::tier::{Deletions, ShardTier};
 use crate::view::ShardView;
 use queue::{ShardQueue, Side};
 
-/// Records that arrive within this time expire together. A year of it has half a million entries in the index of time.
+/// Records that arrive within this interval expire together. A year of retention needs half a million time index
+/// entries.
 const EXPIRY_QUANTUM_MS: u64 = 60_000;
 
-/// Parts of a shard's rows in a snapshot, beside its log's.
+/// Sections of a shard's rows in a snapshot, in addition to those of its log.
 pub(crate) const PART_SHARD: u8 = 0x01;
 pub(crate) const PART_SHARD_STATE: u8 = 0x06;
 
-/// What a shard took in the current second, for its limits. A record that is larger than the limit is taken if nothing
-/// else was taken, and its bytes count against the seconds that follow.
+/// The writes of the current second, for rate limiting. A record above the byte limit is accepted if the window is
+/// empty, and its bytes count against the following seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Taken {
     second: u64,
@@ -36,7 +37,7 @@ struct Taken {
     bytes: u64,
 }
 
-/// One shard.
+/// The state of one shard.
 pub(crate) struct Shard {
     pub(crate) config: ShardConfig,
     pub(crate) log: Log,
@@ -45,10 +46,9 @@ pub(crate) struct Shard {
     /// Positions before this one have expired.
     horizon: u64,
     taken: Taken,
-    /// Bytes that the shard has ever taken, partition keys included; the difference between two readings gives its
-    /// rate.
+    /// Total bytes ever written, including partition keys. The difference between two readings gives the write rate.
     bytes_taken: u64,
-    /// Queues that read it, by number.
+    /// The stream queues that read this shard, by ID.
     pub(crate) queues: BTreeMap<u64, ShardQueue>,
     /// Mirrors the partition's `due`.
     pub(crate) due: Option<Timestamp>,
@@ -70,7 +70,7 @@ impl Shard {
         }
     }
 
-    /// Takes a newer configuration. What was closed stays closed.
+    /// Applies a newer configuration. A closed shard stays closed.
     pub(crate) fn configure(&mut self, at: Timestamp, config: ShardConfig, effects: &mut Effects) {
         if config.version <= self.config.version {
             return;
@@ -96,7 +96,7 @@ impl Shard {
         self.queues.retain(|number, _| {
             let stays = numbers.contains(number);
             if !stays {
-                // Wakes all waiting receivers: the queue is gone.
+                // Wakes all waiting receivers, because the queue was deleted.
                 effects.add_wake(Side::Live.id(*number), u32::MAX);
                 effects.add_wake(Side::Dead.id(*number), u32::MAX);
             }
@@ -113,7 +113,7 @@ impl Shard {
         }
     }
 
-    /// Appends the records that the limits allow.
+    /// Appends the records that the rate limits allow.
     pub(crate) fn put(
         &mut self,
         at: Timestamp,
@@ -204,7 +204,7 @@ impl Shard {
     }
 
     pub(crate) fn expire_through(&mut self, through: u64, effects: &mut Effects) {
-        // A block that extends beyond `through` stays, and so do the records in it that are not expired.
+        // A block that extends beyond `through` is retained for its unexpired records.
         self.log.expire_prefix(through, effects);
         self.horizon = self.horizon.max(through + 1);
     }
@@ -220,7 +220,7 @@ impl Shard {
         queues.chain(expiry).min()
     }
 
-    /// Whether a position is one that may be read.
+    /// Whether a position is in the readable range.
     pub(crate) fn has(&self, position: u64) -> bool {
         (self.horizon..self.log.next_position()).contains(&position)
     }
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn positions_rise_and_a_closed_shard_takes_nothing() {
+    fn positions_increase_and_closed_shard_rejects_records() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         assert_eq!(put(&mut shard, 5, &[10, 10], &mut fx), [1, 2]);
         assert_eq!(fx.wake, [(QueueId(3), 2)]);
@@ -320,30 +320,30 @@ mod tests {
             ..closing
         };
         shard.configure(t(8), opening, &mut fx);
-        assert!(shard.view().closed, "what was closed stays closed");
+        assert!(shard.view().closed, "a closed shard stays closed");
         assert_eq!(shard.view().next, 3);
     }
 
     #[test]
-    fn a_second_takes_what_the_limits_say() {
+    fn records_beyond_the_per_second_limits_are_throttled() {
         let (mut shard, mut fx) = (shard(3, 100), Effects::default());
         assert_eq!(put(&mut shard, 0, &[10; 4], &mut fx), [1, 2, 3, 0]);
         assert_eq!(put(&mut shard, 999, &[10], &mut fx), [0]);
         assert_eq!(
             put(&mut shard, 1_000, &[60, 50, 40], &mut fx),
             [4, 0, 5],
-            "what does not fit is left out, what follows may fit"
+            "a throttled record does not block smaller ones"
         );
-        // One larger than a second's share is taken alone, and paid for by the seconds after.
+        // A record above the byte limit is accepted alone, and counts against the following seconds.
         assert_eq!(put(&mut shard, 2_000, &[250, 1], &mut fx), [6, 0]);
         assert_eq!(put(&mut shard, 3_000, &[1], &mut fx), [0]);
         assert_eq!(put(&mut shard, 4_000, &[50, 1], &mut fx), [7, 0]);
     }
 
     #[test]
-    fn what_is_old_is_behind_the_horizon() {
+    fn retention_advances_the_horizon_by_whole_minutes() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
-        // Two in one minute and one in the next; the second ends a block.
+        // Two records in one minute and one in the next. The second record fills a block.
         put(&mut shard, 1_000, &[200_000, 100_000], &mut fx);
         put(&mut shard, 61_000, &[10], &mut fx);
         assert_eq!(fx.sealed.len(), 1);
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_found_to_the_minute() {
+    fn timestamp_lookup_has_minute_precision() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         put(&mut shard, 1_000, &[10, 10], &mut fx);
         put(&mut shard, 130_000, &[10], &mut fx);
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tail_is_read_by_count_and_by_bytes() {
+    fn tail_read_respects_count_and_byte_limits() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         put(&mut shard, 1_000, &[100; 5], &mut fx);
         let read = |from, max, bytes| shard.log.tail_from(from, max, bytes).len();

@@ -1,10 +1,10 @@
 //! The rows of a snapshot: keys, values, and how they are written and read.
 //!
-//! Key: one byte of [`Table`], then numbers in big-endian, so that rows sort as numbers do. A queue's rows are `Queue,
-//! queue id (8), part (1), suffix (8)`: parts below 0x40 belong to the partition and the log, 0x40-0x7f to
-//! `StandardQueue`, 0x80-0xbf to `FifoQueue`, those above to queues on a shard. Values are LEB128 varints and
-//! length-prefixed bytes, or one encoded protobuf message. A row is at most [`ROW_BYTES`] plus one entry long. Rows are
-//! a function of the state alone.
+//! A key is one byte of [`Table`] followed by big-endian numbers, so that rows sort numerically. A queue's keys are
+//! `Queue, queue id (8), section (1), suffix (8)`. Sections below 0x40 belong to the partition and the log, 0x40-0x7f
+//! to `StandardQueue`, 0x80-0xbf to `FifoQueue`, and higher ones to stream queues. A value is a sequence of LEB128
+//! varints and length-prefixed bytes, or one protobuf message. A row has at most [`ROW_BYTES`] plus one entry. The rows
+//! depend only on the state.
 //!
 //! A continuation row has the key of a queue's or topic's row, and an index (4). Its value is appended to that row's value.
 
@@ -16,11 +16,11 @@ use thiserror::Error;
 use crate::compatibility;
 use crate::format::Format;
 
-/// A row of many small entries is closed when it is longer than this.
+/// A row of small entries ends once it reaches this size.
 pub(crate) const ROW_BYTES: usize = 32 * 1024;
 
-/// The size of the rows of data that can fill a node's memory. The checkpoint store evicts only pages of small rows from its
-/// cache (ADR 3).
+/// The row size for data that can fill a node's memory. The checkpoint store's cache can evict only pages of small rows
+/// (ADR 3).
 const SMALL_ROW_BYTES: usize = 3 * 1024;
 /// The length of the key of a queue's row.
 const QUEUE_KEY_BYTES: usize = 18;
@@ -29,11 +29,11 @@ const QUEUE_KEY_BYTES: usize = 18;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Table {
-    /// One row: format version, partition, last stamp.
+    /// One row: the format version, the partition ID and the last timestamp.
     Header = 0x01,
-    /// By origin: what the partition remembers of a proposer's lane.
+    /// By origin: the deduplication state of a proposer.
     Lane = 0x02,
-    /// By origin, sequence: remembered outcomes.
+    /// By origin and sequence: cached outcomes.
     Answer = 0x03,
     /// By queue: when it was dropped.
     Dropped = 0x04,
@@ -43,28 +43,28 @@ pub(crate) enum Table {
     OutboxItem = 0x06,
     /// By source: the highest number that was applied.
     Inbox = 0x07,
-    /// By token: a transaction that was done lately.
+    /// By token: a recently completed transaction.
     Transaction = 0x08,
     /// By due time, first id, shard: objects to delete from tiered storage.
     Deletion = 0x09,
-    /// By queue, part, suffix.
+    /// By queue, section, suffix.
     Queue = 0x10,
-    /// By topic, part, suffix.
+    /// By topic, section, suffix.
     Topic = 0x11,
-    /// The catalog's own; what follows the byte is up to it.
+    /// Catalog rows. The catalog defines the rest of the key.
     Catalog = 0x20,
 }
 
 /// The rows are not a snapshot of this partition that this version can read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RestoreError {
-    /// No header row, or one of another format.
+    /// The header row is missing, or has an unsupported format.
     #[error("the snapshot's format is invalid or is not supported by this version of Levada")]
     Format,
-    /// The rows are another partition's.
+    /// The rows belong to another partition.
     #[error("the snapshot belongs to a different partition ({0})")]
     OtherPartition(u32),
-    /// A row does not read as what its key says.
+    /// A row's value is invalid for its key.
     #[error("the snapshot contains an invalid record ({0})")]
     Row(&'static str),
     /// A row has fields that this version does not know.
@@ -74,7 +74,7 @@ pub enum RestoreError {
     Newer(&'static str),
 }
 
-/// Rows as they are gathered.
+/// Collects the rows of a snapshot.
 #[derive(Default)]
 pub(crate) struct Rows {
     rows: Vec<(Bytes, Bytes)>,
@@ -89,7 +89,7 @@ impl Rows {
         }
     }
 
-    /// Adds one row; `key` goes after the table's byte.
+    /// Adds one row. The table's byte is prepended to `key`.
     pub(crate) fn put(&mut self, table: Table, key: &[u8], value: impl Into<Bytes>) {
         let mut k = BytesMut::with_capacity(1 + key.len());
         k.put_u8(table as u8);
@@ -133,7 +133,7 @@ pub(crate) struct QueueRows<'a> {
 }
 
 impl QueueRows<'_> {
-    /// A writer that adds an offset to each part, so that its rows sort after their owner's configuration.
+    /// A writer that adds an offset to each section, so that its rows sort after their owner's configuration.
     pub(crate) fn with_part_offset(&mut self, part_offset: u8) -> QueueRows<'_> {
         QueueRows {
             rows: self.rows,
@@ -143,7 +143,7 @@ impl QueueRows<'_> {
         }
     }
 
-    /// Adds the row (`part`, `suffix`).
+    /// Adds the row (`section`, `suffix`).
     pub(crate) fn put(&mut self, part: u8, suffix: u64, value: impl Into<Bytes>) {
         self.rows.put(self.table, &self.key(part, suffix), value);
     }
@@ -200,8 +200,8 @@ impl QueueRows<'_> {
         }
     }
 
-    /// Adds as many rows of `part`, with suffixes from 0, as the entries need. Each row is whole
-    /// entries one after the other; none if there is no entry.
+    /// Packs the entries into rows of `section`, with suffixes from 0. An entry is never split across rows. Adds no row
+    /// if there are no entries.
     pub(crate) fn put_all<T>(
         &mut self,
         part: u8,
@@ -259,7 +259,7 @@ pub(crate) fn join_continuations(
     })
 }
 
-/// Writes a value.
+/// Encodes a row's value.
 #[derive(Default)]
 pub(crate) struct Writer(Vec<u8>);
 
@@ -282,7 +282,7 @@ impl Writer {
     }
 }
 
-/// Reads a value; every method fails on a value that ends too early.
+/// Decodes a row's value. Every method fails if the value is truncated.
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     what: &'static str,
@@ -330,7 +330,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The protobuf message that a row's value is.
+/// Decodes a row's value as a protobuf message.
 pub(crate) fn decode<M: Message + Default>(
     value: &[u8],
     what: &'static str,
@@ -342,7 +342,7 @@ pub(crate) fn decode<M: Message + Default>(
     Ok(message)
 }
 
-/// The `N` bytes of a big-endian number within a key, from `at`.
+/// The `N` bytes of a key that start at offset `at`.
 pub(crate) fn key_part<const N: usize>(
     key: &[u8],
     at: usize,
@@ -364,7 +364,7 @@ mod tests {
         fn sliced_entries_are_restored_from_small_rows(
             sizes in prop::collection::vec((0..4_usize, 0..3_usize), 0..12),
         ) {
-            // Lengths around the multiples of a row.
+            // Lengths near multiples of the row size.
             let entries: Vec<Bytes> = sizes
                 .into_iter()
                 .map(|(rows, extra)| (1..rows * SMALL_ROW_BYTES + extra).map(|n| (n % 251) as u8).collect())

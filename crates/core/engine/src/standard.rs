@@ -1,12 +1,12 @@
-//! A standard queue's part in one partition: which messages are ready, claimed, or delayed.
+//! One partition of a standard queue: tracks which messages are ready, claimed or delayed.
 //!
-//! The backlog is ranges of positions, however long it is; a message has an entry of its own only while it is claimed,
-//! or after its claim ended without a delete. Every position in `tenants`, `claims` or `delayed` is live in the log,
-//! and in exactly one of them; a position in none of them is deleted, expired, or held by an outbox.
+//! The backlog is stored as ranges of positions, regardless of its length. A message has its own entry only while it is
+//! claimed, or after its claim ended without a delete. Every position in `tenants`, `claims` or `delayed` is live in
+//! the log, and is in exactly one of them. Any other position is deleted, expired, or held by an outbox.
 //!
-//! A receipt handle deletes its message whatever has happened to the claim since: nobody receives a message after its
-//! delete was acknowledged. It also changes the visibility of the message's current claim, even if another receive made
-//! that: AWS was recorded to do so.
+//! A receipt handle deletes its message even if the claim has ended, so a message is never received after its delete
+//! was acknowledged. A handle also changes the visibility of the message's current claim, even if a later receive
+//! created that claim. This matches the recorded behavior of AWS.
 
 mod delayed;
 mod hidden;
@@ -45,7 +45,7 @@ pub(crate) use ready::Ranges;
 use ready::{Picked, ReceiveHistory};
 use tenants::{TenantId, TenantQueues};
 
-/// Longest delay, in milliseconds.
+/// Maximum delay, in milliseconds.
 const DELAY_MS_MAX: u64 = limits::DELAY_SECS_MAX as u64 * 1_000;
 
 /// A claim of a message, which lasts until `visible_at`.
@@ -55,7 +55,7 @@ struct ClaimState {
     received_at: Timestamp,
     history: ReceiveHistory,
     tenant: TenantId,
-    /// Its visibility was changed explicitly, so renewals leave it alone.
+    /// Its visibility was changed explicitly, so renewals do not override it.
     is_explicit: bool,
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct StandardQueue {
     /// The claims by the time at which they end.
     timers: BTreeSet<(Timestamp, u64)>,
     delayed: Delayed,
-    /// The send times of dead letters, by which they expire.
+    /// The original send times of dead letters, which determine their expiry.
     kept: KeptTimes,
 }
 
@@ -104,8 +104,8 @@ impl StandardQueue {
         }
     }
 
-    /// Adds a message from another queue. A dead letter keeps its time of sending, so its retention goes on; a moved
-    /// message counts as new.
+    /// Adds a message from another queue. A dead letter retains its send time, so its retention period continues. A
+    /// moved message counts as new.
     pub(crate) fn deliver(&mut self, context: &mut CommandContext<'_>, mut record: Record) {
         let dead_letter = record.dead_letter_source != 0;
         if !dead_letter {
@@ -122,7 +122,7 @@ impl StandardQueue {
         context.wake(1);
     }
 
-    /// Claims up to `messages_max`, at most 10. Messages that were received too often are returned as dead letters.
+    /// Claims up to `messages_max`, at most 10. Messages at their receive limit are returned as dead letters.
     pub(crate) fn receive(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -142,7 +142,7 @@ impl StandardQueue {
                 break;
             }
             if received.dead.len() >= DEAD_LETTERS_PER_RECEIVE_MAX {
-                // Wakes a waiting receiver: there may be messages behind these.
+                // Wakes a waiting receiver, because more messages may follow the dead letters.
                 context.wake(u32::from(self.has_claimable()));
                 break;
             }
@@ -186,7 +186,7 @@ impl StandardQueue {
                 self.claims.insert(position, claim);
                 self.timers.insert((visible_at, position));
             } else {
-                // A timeout of 0: the message is visible again, but not to this same receive.
+                // With a timeout of 0, the message becomes visible again, but not to this same receive.
                 at_once.push((position, claim));
             }
         }
@@ -200,8 +200,7 @@ impl StandardQueue {
         received
     }
 
-    /// Deletes the message if it was ever received. Otherwise, and if it is gone already, this does nothing and
-    /// succeeds.
+    /// Deletes the message if it was ever received. Succeeds without effect if it was not, or is already deleted.
     pub(crate) fn delete(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -214,7 +213,7 @@ impl StandardQueue {
         DeleteResult::Deleted
     }
 
-    /// Moves the end of the message's claim; 0 ends it now.
+    /// Changes a claim's visibility timeout. A timeout of 0 ends the claim.
     pub(crate) fn change_visibility(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -302,7 +301,7 @@ impl StandardQueue {
         context.effects.add_expired(context.queue, expired);
     }
 
-    /// Removes every message up to `through`; marks those from `from` on dead, if it is given.
+    /// Removes every message up to `through`. If `from` is set, also marks the positions from `from` on as dead.
     fn forget_through(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -364,7 +363,7 @@ impl StandardQueue {
         };
     }
 
-    /// When `advance` has something to do next.
+    /// The next time at which `advance` has work to do.
     pub(crate) fn next_due(&self, config: &QueueConfig, log: &Log) -> Option<Timestamp> {
         let claim = self.timers.first().map(|(at, _)| *at);
         let retention_ms = config.retention_ms;
@@ -387,7 +386,7 @@ impl StandardQueue {
         }
     }
 
-    /// Whether a receive would find something (the in-flight limit aside).
+    /// Whether a receive would find a message, ignoring the in-flight limit.
     pub(crate) fn has_claimable(&self) -> bool {
         self.tenants.ready() > 0
     }
@@ -407,7 +406,7 @@ impl StandardQueue {
         self.tenants.peek(max)
     }
 
-    /// Up to `max` ready messages from a position on, lowest first.
+    /// Up to `max` ready messages starting at `from`, in position order.
     pub(crate) fn waiting(&self, from: u64, max: usize) -> Vec<Waiting> {
         let found = self.tenants.ready_from(from, max).into_iter();
         let waiting = found.map(|(position, history)| Waiting {
@@ -419,8 +418,8 @@ impl StandardQueue {
         waiting.collect()
     }
 
-    /// Removes the message at `position`, whose record stays live: a ready one, or with a `generation` the one of that
-    /// claim. `false` if there is no such message.
+    /// Removes a message from the index and leaves its record live. With `generation` 0 it must be ready, otherwise
+    /// claimed with that generation. Returns `false` if not.
     pub(crate) fn take(
         &mut self,
         context: &mut CommandContext<'_>,
@@ -443,8 +442,8 @@ impl StandardQueue {
         tenant.is_some_and(|tenant| self.tenants.remove(tenant, position))
     }
 
-    /// Removes a claim and its message; `false` if there is none. Wakes a waiting receiver if this makes room below the
-    /// in-flight limit.
+    /// Removes a claim and its message, or returns `false` if there is none. Wakes a waiting receiver if the queue
+    /// drops below its in-flight limit.
     fn end_claim(&mut self, context: &mut CommandContext<'_>, position: u64) -> bool {
         let was_full = self.claims.len() as u64 >= context.config.in_flight_max;
         let Some(claim) = self.claims.remove(&position) else {

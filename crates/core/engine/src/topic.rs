@@ -1,12 +1,12 @@
-//! A topic's part in one partition: a log of published messages, which outboxes ship to their destination queues.
+//! A topic partition: a log of published messages, which outboxes ship to their destination queues.
 //!
-//! The publisher has chosen a message's destinations, from a version of the topic that must be the one that this part
-//! has. A form (variant) of a message is kept while an outbox item refers to it, and the first form also for the
-//! archive's retention. A message that neither needs only takes a position.
+//! The publisher chooses a message's destinations from a version of the topic, which must match this partition's
+//! version. Each variant of a message is retained while an outbox item refers to it. The first variant is also retained
+//! for the archive's retention period. A message that needs neither only consumes a position.
 //!
-//! A replay sends the archive to one subscription again, step by step. Until it has reached the end of the log,
-//! published messages are not sent to that subscription directly: the replay reaches them in order. A replay begins
-//! with its first step, or with the first message whose publisher knew of it, whichever comes first.
+//! A replay resends the archive to one subscription in steps. Until it reaches the end of the log, new messages are not
+//! sent to that subscription directly; the replay delivers them in order. A replay starts with its first step, or with
+//! the first message whose publisher knew of it, whichever comes first.
 //!
 //! Called by the partition, which owns the outboxes.
 
@@ -29,27 +29,27 @@ use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 use crate::transfer::{OutboxKind, Transfers};
 use crate::view::ShardView;
 
-/// Messages that are published within this time leave the archive together, as records of a shard do.
+/// Messages that are published within this interval expire from the archive together, like the records of a shard.
 const EXPIRY_QUANTUM_MS: u64 = 60_000;
-/// Items in a partition's outboxes beyond which nothing more is published there: about 100 bytes each, on every
-/// replica. One command may go beyond it.
+/// Publishes are rejected once a partition's outboxes hold this many items, which take about 100 bytes each on every
+/// replica. A single command may exceed the limit.
 pub(crate) const WAITING_ITEMS_MAX: usize = 500_000;
 
-/// Parts of a topic's rows in a snapshot, beside its log's.
+/// Sections of a topic's rows in a snapshot, in addition to those of its log.
 pub(crate) const PART_CONFIG: u8 = 0x00;
 pub(crate) const PART_STATE: u8 = 0x01;
 pub(crate) const PART_REPLAYS: u8 = 0x06;
 pub(crate) const PART_DEDUPLICATION: u8 = 0x07;
-/// Replaces the previous part if any ID has a group tag (format 6).
+/// Replaces the previous section if any ID has a group tag (format 6).
 const PART_TAGGED_DEDUPLICATION: u8 = 0x08;
 const PART_FAN_OUTS: u8 = 0x09;
 
 /// The progress of a replay.
 #[derive(Clone, Copy, Debug)]
 struct Replaying {
-    /// Its number among those of the subscription.
+    /// The replay's sequence number within the subscription.
     replay: u64,
-    /// The first position that the replay has not reached; 0: no step has set its start yet.
+    /// The first position that the replay has not reached; 0 until a step has set its start.
     next: u64,
     /// Messages from this position on were not sent directly: the replay has to send them.
     live_from: u64,
@@ -72,11 +72,11 @@ impl Replaying {
     }
 }
 
-/// One topic's part.
+/// The share of a topic that is stored in this partition.
 pub(crate) struct Topic {
     pub(crate) config: TopicConfig,
     pub(crate) log: Log,
-    /// Positions before this one are not in the archive: never were, or have expired.
+    /// The first archived position. Earlier positions have expired or were never archived.
     archive_from: u64,
     deduplication: Deduplication,
     /// By subscription.
@@ -110,7 +110,7 @@ impl Topic {
         self.config.retention_ms > 0
     }
 
-    /// Applies a newer configuration. An archive that is turned off is emptied at once; one that is turned on begins
+    /// Applies a newer configuration. Disabling the archive empties it immediately, and a newly enabled archive starts
     /// empty.
     pub(crate) fn configure(&mut self, at: Timestamp, config: TopicConfig, effects: &mut Effects) {
         if config.version <= self.config.version {
@@ -120,7 +120,7 @@ impl Topic {
         self.config = config;
         if before && !now {
             self.log.purge(effects);
-            // Replays end here but stay known, or the next message would begin them again.
+            // Replays end here but are retained. Otherwise the next message would restart them.
             let end = self.log.next_position();
             for replaying in self.replays.values_mut() {
                 replaying.next = end;
@@ -133,7 +133,7 @@ impl Topic {
         self.advance(at, effects);
     }
 
-    /// Publishes one message, or answers the one that it duplicates.
+    /// Publishes one message, or returns the message that it duplicates.
     pub(crate) fn publish(
         &mut self,
         at: Timestamp,
@@ -163,8 +163,8 @@ impl Topic {
         let message_id = message.message_id.clone();
         let position = self.log.next_position();
 
-        // Gateways make ids of 16 bytes. Any other could not be returned for a duplicate, so the deduplication id is
-        // not stored.
+        // Gateways create 16-byte message IDs. An ID of another length could not be returned for a duplicate, so its
+        // deduplication ID is not stored.
         if let (Some(key), Ok(id)) = (key, message_id[..].try_into()) {
             let first = dedup::First {
                 position,
@@ -185,7 +185,7 @@ impl Topic {
         }
     }
 
-    /// Appends each form that a destination or the archive needs, and an outbox item for each destination.
+    /// Appends each variant that a destination or the archive needs, and an outbox item for each destination.
     fn append(&mut self, at: Timestamp, mut message: PublishedMessage, out: &mut Out<'_>) {
         message.destinations.retain(|to| !self.leaves_to_replay(to));
         let mut is_kept = false;
@@ -222,8 +222,8 @@ impl Topic {
         }
     }
 
-    /// Whether the next message is left to a replay of the destination's subscription. A replay that is not known here
-    /// yet begins now; its first step will set where it starts.
+    /// Whether a replay of the destination's subscription will deliver the next message. A replay that is not known
+    /// here yet starts now, and its first step will set its start position.
     fn leaves_to_replay(&mut self, to: &Destination) -> bool {
         let known = self.replays.get(&to.subscription).copied();
         let is_known = known.is_some_and(|known| known.replay >= to.replay);
@@ -235,7 +235,7 @@ impl Topic {
         true
     }
 
-    /// A new replay that takes the place of `before`, and takes over the messages that `before` had still to send.
+    /// Creates a replay that replaces `before` and inherits its unsent messages.
     fn begin(&self, before: Option<Replaying>, replay: u64) -> Replaying {
         let before = before.filter(|before| !before.is_done);
         let left_out = before.map(|before| before.live_from.max(before.next));
@@ -247,7 +247,7 @@ impl Topic {
         }
     }
 
-    /// Undoes one `hold` of a position. The last one marks it dead, unless the archive keeps it.
+    /// Undoes one `hold` of a position. The last one marks it dead, unless the archive retains it.
     pub(crate) fn release(&mut self, position: u64, is_original: bool, effects: &mut Effects) {
         let is_archived = is_original && self.archives() && position >= self.archive_from;
         if self.log.unhold(position) && !is_archived {
@@ -255,7 +255,7 @@ impl Topic {
         }
     }
 
-    /// Begins a replay, or carries out its next step.
+    /// Starts a replay, or executes its next step.
     pub(crate) fn replay(&mut self, c: Replay, out: &mut Out<'_>) -> ReplayOutcome {
         if c.forget {
             self.replays.remove(&c.subscription);
@@ -307,14 +307,14 @@ impl Topic {
         replaying.outcome()
     }
 
-    /// Forgets old deduplication ids, and expires what the archive has kept for its retention.
+    /// Evicts old deduplication IDs, and expires archived messages whose retention has ended.
     pub(crate) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
         self.deduplication.forget(at);
         if !self.archives() {
             return;
         }
         if let Some(through) = self.log.expired_through(at, self.config.retention_ms) {
-            // A block that extends beyond `through` stays, and so do the records in it that are not expired.
+            // A block that extends beyond `through` is retained for its unexpired records.
             let _ = self.log.expire_through(through, effects);
             self.archive_from = self.archive_from.max(through + 1);
         }
@@ -322,7 +322,7 @@ impl Topic {
 
     pub(crate) fn next_due(&self) -> Option<Timestamp> {
         let expiry = self.log.next_expiry(self.config.retention_ms);
-        // The end of the last deduplication window and not of the first: each publish forgets old ids anyway.
+        // Use the end of the last deduplication window, not the first, because each publish evicts old IDs anyway.
         let idle = self.deduplication.last_end();
         expiry
             .filter(|_| self.archives())
@@ -446,7 +446,7 @@ impl Topic {
     }
 }
 
-/// Appends the message's position to the destination's suffix, if the destination wants it.
+/// Appends the message's position to the destination's suffix, if the destination requests it.
 fn numbered(mut to: Destination, number: u64) -> Destination {
     if to.numbered {
         to.suffix = [&to.suffix[..], &number.to_le_bytes()].concat().into();

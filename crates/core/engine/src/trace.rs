@@ -11,7 +11,7 @@ use crate::transfer::spread_of_position;
 pub enum ArrivalCause {
     /// It is a copy of a published message.
     Published,
-    /// It was received too often.
+    /// It reached the receive limit of its source queue.
     DeadLetter,
     /// It was moved from this queue.
     Moved(QueueId),
@@ -20,15 +20,15 @@ pub enum ArrivalCause {
 /// A traced message has entered a queue through an outbox.
 #[derive(Clone, Debug)]
 pub struct Arrival {
-    /// The queue.
+    /// The destination queue.
     pub queue: QueueId,
-    /// The message's position in the queue's part.
+    /// The message's position in the queue partition.
     pub position: u64,
-    /// Its ID in the queue.
+    /// The message's ID in the destination queue.
     pub message_id: Bytes,
     /// The time of arrival.
     pub at: Timestamp,
-    /// Why it arrived.
+    /// Why the message arrived.
     pub cause: ArrivalCause,
     /// The context that the queue stores.
     pub context: SpanContext,

@@ -1,10 +1,10 @@
-//! Work that crosses partitions, exactly once: dead letters, moved messages and published ones.
+//! Exactly-once transfer of messages between partitions: dead letters, moved messages and published messages.
 //!
-//! The source numbers an item in its outbox for the destination partition, from 1. The leader ships it (`Deliver`), the
-//! destination applies it and remembers the highest number that it applied from that source, and the source drops what
-//! is acknowledged (`Delivered`). Repeated shipping changes nothing. An item refers to a record in the log of the
-//! source queue or topic, which `Log::hold` keeps live. A shipment has the record of a published message once, however
-//! many of its items bring it.
+//! The source numbers the items of each destination's outbox from 1. Its leader ships them (`Deliver`). The destination
+//! applies them and records the highest number applied from that source, so a repeated shipment has no effect. The
+//! source then drops the acknowledged items (`Delivered`). An item refers to a record in the log of the source queue or
+//! topic, which `Log::hold` keeps live. A shipment contains a published message's record once, however many items refer
+//! to it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -16,29 +16,29 @@ use sha2::{Digest, Sha256};
 use crate::proto::{Deliver, Record, TransferItem};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_part};
 
-/// An item of an outbox: everything that is shipped but the payload.
+/// A pending transfer of one message, without its payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutboxItem {
-    /// Its number among those for its destination partition. Numbers rise; some may be missing.
+    /// The item's sequence number for its destination partition. Numbers increase, and may have gaps.
     pub number: u64,
-    /// The queue that it goes to.
+    /// The destination queue.
     pub to_queue: QueueId,
     /// The queue or topic whose log holds the record.
     pub from_queue: QueueId,
-    /// Where in that log; `Partition::locate` finds the payload.
+    /// The record's position in that log. `Partition::locate` finds the payload.
     pub position: u64,
-    /// Why it is shipped.
+    /// The reason for the transfer.
     pub kind: OutboxKind,
 }
 
 /// Why a message is shipped to another queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OutboxKind {
-    /// It was received too often.
+    /// The message reached its receive limit.
     DeadLetter {
-        /// How often.
+        /// Its receive count.
         received_before: u32,
-        /// When for the first time; 0 if the partition's format does not say.
+        /// The time of its first receive; 0 if the partition's format does not record it.
         first_received_at: Timestamp,
     },
     /// A move task moves it, as a new message.
@@ -46,11 +46,11 @@ pub enum OutboxKind {
         /// The new message's id, 16 bytes.
         message_id: Bytes,
     },
-    /// It was published.
+    /// The message was published to a topic.
     Publish {
         /// Appended to the payload at the destination.
         suffix: Bytes,
-        /// Whether the record is the message's first form, which an archive keeps.
+        /// Whether the record is the message's first variant, which the archive retains.
         is_original: bool,
     },
 }
@@ -88,8 +88,8 @@ impl Shipment {
         index.copied().filter(|_| is_published)
     }
 
-    /// Adds the next item. `record` is what the source's log holds at its position; it may be left out if `has` is true
-    /// of the item.
+    /// Adds the next item. `record` is the record at the item's position in the source log. It may be omitted if `has`
+    /// returns true for the item.
     pub fn add(&mut self, item: OutboxItem, record: Option<Record>) {
         let index = self.shared_index(&item);
         let (from, number, queue) = (item.from_queue, item.number, item.to_queue.0);
@@ -113,8 +113,8 @@ impl Shipment {
                 first_received_at,
             } => {
                 self.payload_bytes += payload_bytes;
-                // A message that was a dead letter before carries the receives in all its queues, and the time of the
-                // very first.
+                // A message that is dead-lettered again carries its total receive count across all queues, and the time
+                // of its very first receive.
                 transfer.record = record.map(|record| Record {
                     dead_letter_source: from.0,
                     received_before: record.received_before.saturating_add(received_before),
@@ -161,28 +161,28 @@ impl Shipment {
         index
     }
 
-    /// Bytes of payloads that it carries.
+    /// The payload bytes in the shipment.
     pub fn payload_bytes(&self) -> usize {
         self.payload_bytes
     }
 
-    /// Bytes of payloads at the destination, where each item gets a copy of its own.
+    /// The payload bytes at the destination, where each item gets its own copy.
     pub fn arriving_bytes(&self) -> usize {
         self.arriving_bytes
     }
 
-    /// The number of its last item; 0 if it is empty.
+    /// The number of the last item; 0 if the shipment is empty.
     pub fn through(&self) -> u64 {
         self.deliver.items.last().map_or(0, |item| item.number)
     }
 
-    /// The command.
+    /// Converts the shipment into a `Deliver` command.
     pub fn into_command(self) -> Deliver {
         self.deliver
     }
 }
 
-/// The record that a queue gets of a published message.
+/// Builds a queue's copy of a published message.
 pub(crate) fn published(record: &Record, queue: u64, suffix: &Bytes) -> Record {
     let payload = if suffix.is_empty() {
         record.payload.clone()
@@ -199,8 +199,8 @@ pub(crate) fn published(record: &Record, queue: u64, suffix: &Bytes) -> Record {
     }
 }
 
-/// The id of a published message's copy in a queue: in the form of a UUID of version 4, and the same each time it is
-/// shipped.
+/// The ID of a published message's copy in a queue. It has the form of a version 4 UUID, and is the same for every
+/// retry.
 fn id_of_copy(message_id: &[u8], queue: u64) -> Bytes {
     let hash = Sha256::new()
         .chain_update(message_id)
@@ -212,7 +212,7 @@ fn id_of_copy(message_id: &[u8], queue: u64) -> Bytes {
     Bytes::copy_from_slice(&id)
 }
 
-/// Mixes a position, so that neighbours go to different partitions.
+/// Hashes a position, so that consecutive positions go to different partitions.
 pub(crate) fn spread_of_position(position: u64) -> u64 {
     // Finalizer of SplitMix64: every bit of the input moves every bit of the result.
     let mut x = position.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -221,7 +221,7 @@ pub(crate) fn spread_of_position(position: u64) -> u64 {
     x ^ (x >> 31)
 }
 
-/// Mixes a message group's name.
+/// Hashes a message group's name.
 pub(crate) fn spread_of_group(group: &str) -> u64 {
     // FNV-1a, then mixed: the same on every platform and in every version.
     let fnv = group
@@ -232,13 +232,13 @@ pub(crate) fn spread_of_group(group: &str) -> u64 {
     spread_of_position(fnv)
 }
 
-/// The one of a FIFO queue's partitions that holds this message group. Senders and dead letters
-/// both go by it, so that a group is never in two partitions. `None` if there are none.
+/// The partition of a FIFO queue that holds this message group. Sends and dead letters both use it, so that a group is
+/// never in two partitions. `None` if `partitions` is empty.
 pub fn partition_of_group(group: &str, partitions: &[u32]) -> Option<PartitionId> {
     pick(spread_of_group(group), partitions)
 }
 
-/// The one of `partitions` that `spread` chooses.
+/// Selects one of `partitions` by the hash `spread`.
 pub(crate) fn pick(spread: u64, partitions: &[u32]) -> Option<PartitionId> {
     let count = u64::try_from(partitions.len()).ok().filter(|n| *n > 0)?;
     partitions
@@ -250,17 +250,17 @@ pub(crate) fn pick(spread: u64, partitions: &[u32]) -> Option<PartitionId> {
 /// Items for one destination.
 #[derive(Default)]
 struct Outbox {
-    /// The number that was given last.
+    /// The last assigned item number.
     last: u64,
     /// By number.
     items: VecDeque<OutboxItem>,
 }
 
-/// A partition's outboxes and inbox marks.
+/// A partition's outboxes, and the high-water marks of its incoming transfers.
 #[derive(Default)]
 pub(crate) struct Transfers {
     outboxes: BTreeMap<PartitionId, Outbox>,
-    /// Items in all of them.
+    /// The number of items in all outboxes.
     waiting: usize,
     /// By source: the highest number applied.
     inbox: BTreeMap<PartitionId, u64>,
@@ -321,12 +321,12 @@ impl Transfers {
         }
     }
 
-    /// How many items wait, for all destinations together.
+    /// The number of pending items for all destinations.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting
     }
 
-    /// Destinations for which there is something.
+    /// The destinations that have pending items.
     pub(crate) fn destinations(&self) -> Vec<PartitionId> {
         self.outboxes
             .iter()
@@ -335,7 +335,7 @@ impl Transfers {
             .collect()
     }
 
-    /// The first `max` items for `to` behind a number.
+    /// The first `max` items for `to` whose numbers are above `after`.
     pub(crate) fn items(&self, to: PartitionId, after: u64, max: usize) -> Vec<OutboxItem> {
         let outbox = self.outboxes.get(&to);
         outbox.map_or_else(Vec::new, |outbox| {
@@ -376,7 +376,7 @@ impl Transfers {
         self.inbox.get(&source).copied().unwrap_or(0)
     }
 
-    /// `number` from `source` was applied.
+    /// Records that item `number` from `source` was applied.
     pub(crate) fn set_applied(&mut self, source: PartitionId, number: u64) {
         self.inbox.insert(source, number);
     }

@@ -1,4 +1,4 @@
-//! What a leader can ask a partition without changing it.
+//! The result types of read-only queries on a partition.
 
 use levada_types::Timestamp;
 
@@ -8,34 +8,34 @@ use crate::proto;
 /// How many messages a queue holds in this partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Neither claimed nor delayed (a blocked FIFO group's count too, as AWS has it).
+    /// Messages that are neither claimed nor delayed. As in AWS, this includes the messages of blocked FIFO groups.
     pub ready: u64,
-    /// Claimed.
+    /// Claimed messages.
     pub in_flight: u64,
-    /// Sent with a delay that has not ended.
+    /// Messages whose delay has not ended.
     pub delayed: u64,
 }
 
-/// A queue's part in this partition.
+/// The state of a queue partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueView {
-    /// The version of the configuration that it runs with.
+    /// The version of the current configuration.
     pub config_version: u64,
     /// Whether it is a FIFO queue.
     pub fifo: bool,
-    /// What it holds.
+    /// The message counts.
     pub counts: Counts,
     /// When the oldest ready message was sent, to about a second.
     pub oldest_ready_at: Option<Timestamp>,
-    /// Messages that the queue has ever taken; the difference between two readings gives their rate.
+    /// Total messages ever accepted. The difference between two readings gives the send rate.
     pub taken: u64,
-    /// The in-flight limit is reached: a Receive answers `over_limit` (standard) or nothing (FIFO).
+    /// Whether the in-flight limit is reached. A receive then returns `over_limit` (standard) or no messages (FIFO).
     pub in_flight_full: bool,
     pub(crate) claimable: bool,
 }
 
 impl QueueView {
-    /// Whether a Receive would return something, or find a dead letter.
+    /// Whether a receive would return a message or find a dead letter.
     pub fn claimable_now(&self) -> bool {
         self.claimable
     }
@@ -57,14 +57,14 @@ pub enum Selection {
     All = 4,
 }
 
-/// A message in a queue.
+/// The state of one message in a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waiting {
-    /// Where it is in the queue's log.
+    /// The message's position in the queue's log.
     pub position: u64,
-    /// How often it was received from this queue.
+    /// The number of receives from this queue.
     pub receive_count: u32,
-    /// When that happened first; zero if it did not.
+    /// The time of the first receive; zero if there was none.
     pub first_received_at: Timestamp,
     /// The end of its visibility timeout, or of its delay if `receive_count` is 0.
     pub visible_at: Option<Timestamp>,
@@ -75,24 +75,24 @@ pub struct Waiting {
 /// Where a message's payload is.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Location {
-    /// In memory: this is its record.
+    /// In memory, as this record.
     Tail(proto::Record),
     /// In this block, unless it was deleted before the block was sealed.
     Block(BlockRef),
 }
 
-/// A shard's log.
+/// The state of a shard's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShardView {
-    /// The version of the configuration that it runs with.
+    /// The version of the current configuration.
     pub config_version: u64,
     /// The first position that may be read; `next` if there is none.
     pub horizon: u64,
     /// The position that the next record gets.
     pub next: u64,
-    /// It takes no more records: `next` is its end.
+    /// Whether the shard accepts no more records, so that `next` is its end.
     pub closed: bool,
-    /// Bytes that it has ever taken, partition keys included.
+    /// Total bytes ever written, including partition keys.
     pub bytes_taken: u64,
 }
 
@@ -101,8 +101,8 @@ pub struct ShardView {
 pub enum LogSlice {
     /// Encoded `proto::Record`s that are in memory; empty at the end of the log.
     Tail(Vec<bytes::Bytes>),
-    /// They begin in this block.
+    /// The records start in this block.
     Block(BlockRef),
-    /// They start in this object of tiered storage.
+    /// The records start in this object of tiered storage.
     Object(proto::TieredObject),
 }

@@ -1,7 +1,7 @@
-//! The configuration that a partition should have for each queue, shard, table and topic, looked up by number.
+//! The desired configuration of each queue, shard, table and topic in a partition, by resource ID.
 //!
-//! Queues, shards, tables and topics get their numbers from one sequence, and each kind has a configure command of its
-//! own. Code that brings partitions up to date with the catalog asks here and does not need to know the kinds.
+//! All four kinds share one ID sequence, but each has its own configure command. This module lets callers reconcile
+//! partitions with the catalog without distinguishing the kinds.
 
 use std::collections::BTreeSet;
 
@@ -72,13 +72,13 @@ impl Catalog {
             .or_else(|| self.topic(number.0).map(Row::Topic))
     }
 
-    /// The command that configures a partition from the row with this number; `None` if there is none.
+    /// The command that configures a partition from the row with this ID; `None` if there is no such row.
     pub fn configuration(&self, number: LogId) -> Option<command::Kind> {
         Some(self.row_of(number)?.configure(self))
     }
 
-    /// The command that brings a partition up to date with this catalog; `None` if it is up to date. `have` is the
-    /// version of its configuration, if it has one for the number.
+    /// The command that reconciles a partition with this catalog; `None` if it is up to date. `have` is the partition's
+    /// configuration version for the resource, if any.
     pub fn command_towards(
         &self,
         number: LogId,
@@ -90,15 +90,13 @@ impl Catalog {
                 let is_behind = have.is_none_or(|have| have < row.version());
                 (is_behind && row.has_part_in(partition)).then(|| row.configure(self))
             }
-            // A number above all that this copy of the catalog has given out belongs to something newer: it is not
-            // dropped.
+            // An ID that the local catalog has not assigned yet belongs to a newer resource, which must not be dropped.
             None => (have.is_some() && self.is_gone(number))
                 .then_some(command::Kind::DropQueue(DropQueue { queue: number.0 })),
         }
     }
 
-    /// Whether what had the number was deleted. A number that this copy of the catalog has not given out yet is not
-    /// gone.
+    /// Whether the resource with this ID was deleted. False for an ID that the local catalog has not assigned yet.
     pub fn is_gone(&self, number: LogId) -> bool {
         if let Some(subscription) = number.subscription() {
             return self.subscription(subscription).is_none()
@@ -110,7 +108,7 @@ impl Catalog {
             && self.next_queue_id() > number
     }
 
-    /// The numbers of the queues, shards, tables and topics with a part in a partition.
+    /// The IDs of the queues, shards, tables and topics that are assigned to a partition.
     pub fn numbers_in(&self, partition: PartitionId) -> BTreeSet<LogId> {
         let id = partition.0;
         let queues = self.queues().filter(|row| row.partitions.contains(&id));
@@ -129,13 +127,13 @@ impl Catalog {
 }
 
 impl Partition {
-    /// The numbers of the queues, shards, tables and topics with a part here.
+    /// The IDs of the queues, shards, tables and topics in this partition.
     pub fn numbers(&self) -> BTreeSet<LogId> {
         let logs = self.queues().chain(self.shards());
         logs.chain(self.tables()).chain(self.topics()).collect()
     }
 
-    /// The version of the partition's configuration for a number; `None` if it does not know the number.
+    /// The partition's configuration version for a resource; `None` if it does not have the resource.
     pub fn version_of(&self, number: LogId) -> Option<u64> {
         let shard = self.shard(number).map(|view| view.config_version);
         shard

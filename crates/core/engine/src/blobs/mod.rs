@@ -33,10 +33,10 @@ const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// The size of the index's rows in a snapshot. sled's cache exceeds its limit by hundreds of pages of up to 16 rows (ADR 3).
 const INDEX_ROW_BYTES: usize = 2 * 1024;
 
-/// Parts of the rows in a snapshot. They follow the table's own rows.
+/// Sections of the blob rows in a snapshot. They follow the table's own rows.
 pub(crate) const PART_VERSION: u8 = 0x10;
 const PART_BLOBS: u8 = 0x11;
-/// Added to the parts of the log's rows.
+/// Offset added to the section numbers of the log's rows.
 const PART_LOG: u8 = 0x20;
 
 /// The key to which a blob moves when it is retired. A blob of one chunk is read in one step, and is not retained.
@@ -356,7 +356,7 @@ impl Blob {
 }
 
 impl BlobCondition {
-    /// The blob has this version. Version 0 means that it does not exist.
+    /// Requires the blob to have this version. Version 0 requires that it does not exist.
     pub fn version(key: impl Into<String>, version: u64) -> Self {
         Self {
             key: key.into(),
@@ -366,7 +366,7 @@ impl BlobCondition {
         }
     }
 
-    /// The blob exists.
+    /// Requires the blob to exist.
     pub fn exists(key: impl Into<String>) -> Self {
         Self {
             version_max: u64::MAX,
@@ -374,7 +374,7 @@ impl BlobCondition {
         }
     }
 
-    /// No key starts with the prefix.
+    /// Requires that no key starts with the prefix.
     pub fn none_with_prefix(prefix: impl Into<String>) -> Self {
         Self {
             is_prefix: true,

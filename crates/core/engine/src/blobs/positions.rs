@@ -1,10 +1,10 @@
-//! A set of log positions that takes about one bit for each, as long as they are close together.
+//! A set of log positions that uses about one bit per position, as long as the positions are close together.
 
 use std::collections::BTreeMap;
 
 const WORD_BITS: u64 = u64::BITS as u64;
 
-/// The words of a bitmap that are not zero, by number.
+/// The nonzero words of a bitmap, by word index.
 #[derive(Default)]
 pub(super) struct PositionSet(BTreeMap<u64, u64>);
 

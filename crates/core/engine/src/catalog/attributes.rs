@@ -1,16 +1,16 @@
-//! What a queue's attributes mean: defaults, when two values are the same, the redrive policy.
+//! Interprets queue attributes: defaults, value comparison and the redrive policy.
 //!
-//! Rows keep what the user set, verbatim, because tools compare it; whoever needs the value in force
-//! asks [`attribute`]. The gateway validates before it proposes; here a value that makes no sense counts
-//! as not set, so that no row can stop a partition.
+//! Rows store the user's values verbatim, because tools compare them. [`attribute`] returns the effective value. The
+//! gateway validates attributes before proposing. Here an invalid value counts as unset, so that no row can halt a
+//! partition.
 
 use levada_types::{QueueArn, limits};
 use serde_json::Value;
 
 use crate::proto;
 
-/// The value of an attribute that is in force: as set, or the default. `None` for an attribute that
-/// a queue of this kind has only when it is set (policies, keys) and for names that are not known.
+/// The effective value of an attribute: the configured value or the default. `None` for an unknown name, and for an
+/// unset attribute that has no default for this queue type (policies, keys).
 pub fn attribute<'a>(row: &'a proto::QueueRow, name: &str) -> Option<&'a str> {
     row.attributes
         .get(name)
@@ -27,7 +27,7 @@ pub fn default_of(row: &proto::QueueRow, name: &str) -> Option<&'static str> {
         "MessageRetentionPeriod" => "345600",
         "VisibilityTimeout" => "30",
         "KmsDataKeyReusePeriodSeconds" => "300",
-        // Only one kind of encryption is on: a KMS key turns SQS's own off.
+        // Only one encryption mode is active: a KMS key disables SQS-managed encryption.
         "SqsManagedSseEnabled" if row.attributes.contains_key("KmsMasterKeyId") => "false",
         "SqsManagedSseEnabled" => "true",
         "FifoQueue" if fifo => "true",
@@ -38,20 +38,20 @@ pub fn default_of(row: &proto::QueueRow, name: &str) -> Option<&'static str> {
     })
 }
 
-/// Whether the queue is FIFO, which its name says and which never changes.
+/// Whether the queue is FIFO. The name determines this, so it never changes.
 pub(crate) fn is_fifo(row: &proto::QueueRow) -> bool {
     row.name.ends_with(".fifo")
 }
 
-/// Whether the attribute `name` has this value in force. JSON is compared by its meaning; an empty value stands for
-/// none.
+/// Whether `value` is the effective value of the attribute `name`. JSON is compared structurally. An empty value means
+/// unset.
 pub(crate) fn is_in_force(row: &proto::QueueRow, name: &str, value: &str) -> bool {
     let current = attribute(row, name).unwrap_or("");
     current == value || same_json(current, value)
 }
 
 fn same_json(a: &str, b: &str) -> bool {
-    // Only objects: as bare JSON, `1.0` and `1` would be the same.
+    // Only compare objects: as bare JSON, `1.0` and `1` would be equal.
     if !(a.trim_start().starts_with('{') && b.trim_start().starts_with('{')) {
         return false;
     }
@@ -64,7 +64,7 @@ fn same_json(a: &str, b: &str) -> bool {
     }
 }
 
-/// `maxReceiveCount` may be a number or the same number as text; AWS takes both for one.
+/// Normalizes `maxReceiveCount`, which AWS accepts as either a number or a numeric string.
 fn normal(mut v: Value) -> Value {
     if let Some(count) = v.get_mut("maxReceiveCount")
         && let Some(n) = count.as_str().and_then(|s| s.parse::<u32>().ok())
@@ -79,11 +79,11 @@ fn normal(mut v: Value) -> Value {
 pub struct RedrivePolicy {
     /// The dead-letter queue.
     pub target: QueueArn,
-    /// How often a message may be received before it goes there, 1 to 1,000.
+    /// The number of receives after which a message moves to the dead-letter queue, 1 to 1,000.
     pub receive_count_max: u32,
 }
 
-/// The redrive policy of a row, if it has one that makes sense.
+/// The row's redrive policy, if it has a valid one.
 pub fn redrive_policy(row: &proto::QueueRow) -> Option<RedrivePolicy> {
     let json = row
         .attributes
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_given_value_is_compared_with_what_is_in_force() {
+    fn value_is_compared_with_configured_value_or_default() {
         let plain = row("a", &[("DelaySeconds", "5")]);
         assert!(is_in_force(&plain, "DelaySeconds", "5"));
         assert!(!is_in_force(&plain, "DelaySeconds", "0"));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_compared_by_meaning() {
+    fn json_attributes_are_compared_structurally() {
         let arn = "arn:aws:sqs:us-east-1:000000000000:dead";
         let set = format!(r#"{{"deadLetterTargetArn":"{arn}","maxReceiveCount":"5"}}"#);
         let same = format!(r#"{{ "maxReceiveCount": 5, "deadLetterTargetArn": "{arn}" }}"#);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redrive_policy_without_sense_is_none() {
+    fn invalid_redrive_policy_is_ignored() {
         let arn = "arn:aws:sqs:us-east-1:000000000000:dead";
         for bad in [
             "".into(),

@@ -1,7 +1,7 @@
 //! Distinguishes a shard's records from those that a restore or recovery has lost (ADR 16).
 //!
-//! A shard's positions stay contiguous. Each restore starts an epoch, named by its time in milliseconds, and whatever refers
-//! to a position from outside the shard also carries an epoch. The first epoch is 0.
+//! A shard's positions stay contiguous. Each restore starts an epoch, identified by its time in milliseconds, and every
+//! external reference to a position also carries an epoch. The first epoch is 0.
 
 use crate::proto::{ShardEpoch, ShardRow};
 
@@ -19,7 +19,8 @@ impl ShardRow {
             .map_or(0, |epoch| epoch.at)
     }
 
-    /// Where to continue for a reader whose next position was `position` in the epoch, or at the time, `as_of`.
+    /// The position at which a reader resumes, given that its next position was `position` at the epoch or time
+    /// `as_of`.
     pub fn resume_position(&self, position: u64, as_of: u64) -> u64 {
         self.epochs
             .iter()

@@ -9,19 +9,19 @@ use levada_types::memory::of_text;
 
 use crate::proto::{CreateQueue, QueueRow, StreamRow, SubscriptionRow, TableRow, TopicRow};
 
-/// A row with its index entries.
+/// Bytes of a row with its index entries.
 const ROW_BYTES: u64 = 1_024;
-/// An attribute or tag, without its text.
+/// Bytes of an attribute or tag, excluding its text.
 const ENTRY_BYTES: u64 = 128;
-/// The state of an empty queue, shard or table in one partition.
+/// Bytes of the state of an empty queue, shard or table in one partition.
 const PART_BYTES: u64 = 2_048;
-/// The state of a topic in one partition. With three parts, a topic takes about 3.4 KiB in total.
+/// Bytes of one topic partition. With three of them, a topic takes about 3.4 KiB in total.
 const TOPIC_PART_BYTES: u64 = 768;
-/// The idle worker of a route.
+/// Bytes of a route's idle worker.
 const WORKER_BYTES: u64 = 24 * 1_024;
 /// The kinds of values that have a worker.
 const ROUTE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
-/// Turns a region into the pseudo-region of its log groups' streams.
+/// Appended to a region to form the pseudo-region that holds the streams of its log groups.
 pub const LOG_GROUP_REGION_SUFFIX: &str = "-logs";
 const ACCOUNT_DIGITS: usize = 12;
 /// The kinds of values that belong to no account: the cluster's settings, and small index rows whose number other limits bound.
@@ -60,7 +60,7 @@ impl Footprint {
     }
 
     pub(super) fn of_queue(row: &QueueRow) -> Self {
-        // A delivery queue counts against its subscriber, as a part of the subscription.
+        // A delivery queue is counted with its subscription, against the subscriber's account.
         if row.subscription != 0 {
             return Self::default();
         }
@@ -94,7 +94,7 @@ impl Footprint {
             + of_entries(&row.tags)
             + consumers.chain(queues).sum::<u64>()
             + log_subscriptions_max(row) as u64 * WORKER_BYTES;
-        // Requested shards count at once, because a resharding cannot be rejected halfway.
+        // Requested shards count immediately, because a resharding cannot be rejected halfway.
         let shards = row.shards.len() + row.shards_wanted as usize;
         Self::new(
             &row.account,

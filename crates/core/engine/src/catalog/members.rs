@@ -1,9 +1,9 @@
-//! The catalog's commands on members: who belongs to the cluster, which members are drained and lead nothing, and the
-//! one change of members that may be under way.
+//! Catalog commands for cluster membership: the members, which of them are draining, and the membership change in
+//! progress.
 //!
-//! The rows say what should be; each partition's leader changes its Raft group accordingly. Invariants: the version
-//! rises with every change of what an operator can read here; at most one operator's change is under way; a node that
-//! was taken out or replaced is remembered, so that it can be told.
+//! The rows describe the desired state, and each partition's leader reconciles its Raft group with them. Invariants:
+//! the version increases with every change that is visible to an operator; at most one membership change is in
+//! progress; a removed or replaced node is recorded, so that it can be notified.
 
 use std::collections::BTreeMap;
 
@@ -17,12 +17,12 @@ use crate::proto::{
     MembersChangeKind as Kind, PartitionRow, change_members,
 };
 
-/// Former members that are remembered; beyond it the one that left first is forgotten.
+/// Maximum number of former members recorded. Beyond it, the oldest is evicted.
 const FORMER_MAX: usize = 64;
-/// Partitions whose leader an operator can choose: as many as a cluster can have.
+/// Maximum number of partitions with an operator-chosen leader: all that a cluster can have.
 const LEADERS_MAX: usize = 1_025;
 
-/// The members' part of the catalog.
+/// The membership state of the catalog.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Members {
     rows: BTreeMap<u64, MemberRow>,
@@ -34,29 +34,29 @@ pub(super) struct Members {
     placement: Placement,
 }
 
-/// Reads, for the cluster.
+/// Read methods, used by the cluster.
 impl Catalog {
     /// The members of the cluster, by node.
     pub fn members(&self) -> impl Iterator<Item = &MemberRow> {
         self.members.rows.values()
     }
 
-    /// One member.
+    /// The member with this node ID.
     pub fn member(&self, node: NodeId) -> Option<&MemberRow> {
         self.members.rows.get(&node.0)
     }
 
-    /// Rises with each change of the members.
+    /// Increases with each membership change.
     pub fn members_version(&self) -> u64 {
         self.members.version
     }
 
-    /// The change of members that is under way.
+    /// The membership change in progress.
     pub fn members_change(&self) -> Option<&MembersChange> {
         self.members.change.as_ref()
     }
 
-    /// What is remembered of a node that has left the cluster.
+    /// The record of a node that has left the cluster.
     pub fn former_member(&self, node: NodeId) -> Option<&FormerMember> {
         self.members.former.iter().find(|f| f.node == node.0)
     }
@@ -66,17 +66,17 @@ impl Catalog {
         self.members.leaders.get(&partition.0).copied().map(NodeId)
     }
 
-    /// Where a partition's copies should be; `None` if it has no row, which means on every member.
+    /// The desired replica placement of a partition. `None` means a replica on every member.
     pub fn placed(&self, partition: PartitionId) -> Option<&PartitionRow> {
         self.members.placement.row(partition)
     }
 
-    /// The rows of all partitions that have one, in order.
+    /// All placement rows, in partition order.
     pub fn all_placed(&self) -> impl Iterator<Item = &PartitionRow> {
         self.members.placement.rows()
     }
 
-    /// Rises with each change of where copies should be.
+    /// Increases with each change of the replica placement.
     pub fn placement_version(&self) -> u64 {
         self.members.placement.version()
     }
@@ -95,7 +95,7 @@ impl Members {
         self.placement.load(row);
     }
 
-    /// What a snapshot holds beside the rows.
+    /// The state that a snapshot stores in addition to the rows.
     pub(super) fn head(&self) -> CatalogHead {
         CatalogHead {
             members_version: self.version,
@@ -119,14 +119,14 @@ impl Members {
         self.rows.insert(row.node, row);
     }
 
-    /// Adds a node as a member, or updates what a member says of itself.
+    /// Adds a member, or updates the details that a member reports about itself.
     pub(super) fn set(
         &mut self,
         command: proto::SetMember,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         let mut member = command.member.ok_or(Refusal::Unspecified)?;
-        // A node's message may arrive after the node was taken out. It stays out: node numbers are never used again.
+        // A node's update can arrive after its removal. The node stays removed, because node IDs are never reused.
         if self.former.iter().any(|former| former.node == member.node) {
             return Err(Refusal::NoSuchMember);
         }
@@ -151,7 +151,7 @@ impl Members {
         let Some(row) = self.rows.remove(&node) else {
             return;
         };
-        // A member that replaces it at the same address takes over its copies.
+        // A replacement at the same address inherits the removed member's replicas.
         let successor = self
             .rows
             .values()
@@ -171,7 +171,7 @@ impl Members {
         self.changed(effects);
     }
 
-    /// An operator's change, or a step of one.
+    /// Applies a membership change, or one step of it.
     pub(super) fn change(
         &mut self,
         at: Timestamp,
@@ -192,7 +192,7 @@ impl Members {
             }
             Step::TakeOut(node) => {
                 let address = self.row(node)?.peer_address.clone();
-                // A node that is still being added can be taken out: otherwise one that dies before it has joined would
+                // A node that is still being added can be removed. Otherwise a node that fails before it joins would
                 // block all changes.
                 self.change
                     .take_if(|change| change.kind() == Kind::Add && change.node == node);
@@ -223,7 +223,7 @@ impl Members {
             }
             Step::ClearLeaders(_) => self.leaders.clear(),
             Step::Place(c) => {
-                // The placement has changed since the author read it, and these rows would undo that change.
+                // The placement has changed since the proposer read it, and these rows would undo that change.
                 if c.if_version
                     .is_some_and(|version| version != self.placement.version())
                 {
@@ -257,7 +257,7 @@ impl Members {
         Ok(())
     }
 
-    /// Cancels the change that is under way, unless its node has already joined or left.
+    /// Cancels the change in progress, unless its node has already joined or left.
     fn cancel(&mut self) -> Result<(), Refusal> {
         let change = self.change.as_ref().ok_or(Refusal::NoSuchChange)?;
         let too_late = match change.kind() {
@@ -306,7 +306,7 @@ mod tests {
             .unwrap();
     }
 
-    /// Members 1 to 3.
+    /// Returns a membership of nodes 1 to 3.
     fn three() -> Members {
         let mut members = Members::default();
         (1..=3).for_each(|node| set(&mut members, row(node)));
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_operators_at_once_one_is_told_to_look_again() {
+    fn second_change_with_stale_version_is_rejected() {
         let mut members = three();
         let seen = members.version;
         let at = Timestamp::ZERO;
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn one_change_at_a_time() {
+    fn change_is_rejected_while_another_is_in_progress() {
         let mut members = three();
         change(&mut members, Step::Expect("host-4:7100".into())).unwrap();
         for kind in [
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expected_member_comes_and_can_then_not_be_called_off() {
+    fn add_cannot_be_cancelled_after_the_node_joined() {
         let mut members = three();
         change(&mut members, Step::Expect("host-4:7100".into())).unwrap();
         set(&mut members, row(4));
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_taken_out_is_remembered_and_its_wishes_are_not() {
+    fn removed_member_is_recorded_and_loses_its_leader_preferences() {
         let mut members = three();
         let wish = proto::SetLeader {
             partition: 7,
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_taken_out_does_not_come_back_by_a_late_word() {
+    fn late_update_does_not_re_add_a_removed_member() {
         let mut members = three();
         change(&mut members, Step::TakeOut(2)).unwrap();
         change(&mut members, Step::TakenOut(2)).unwrap();
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_follow_from_an_older_placement_are_not_taken() {
+    fn placement_based_on_stale_version_is_rejected() {
         let mut members = three();
         let place = |members: &mut Members, nodes: Vec<u64>, if_version| {
             let row = proto::PartitionRow {
@@ -437,12 +437,12 @@ mod tests {
         assert_eq!(late, Err(Refusal::Changed));
         let row = members.placement.row(PartitionId(1)).unwrap();
         assert_eq!(row.nodes, [1, 2]);
-        // Earlier versions send no version of the placement.
+        // Earlier releases send no placement version.
         place(&mut members, vec![2, 3], None).unwrap();
     }
 
     #[test]
-    fn a_node_that_says_where_it_is_stays_drained() {
+    fn address_update_preserves_draining() {
         let mut members = three();
         let draining = proto::SetDraining {
             node: 3,

@@ -1,11 +1,11 @@
-//! The catalog: queues, streams, tables, topics, move tasks and members, as partition 0 holds them.
+//! The catalog: the queues, streams, tables, topics, move tasks and members, stored in partition 0.
 //!
-//! A row names what exists; the partitions hold the messages. Every change goes through
-//! [`Catalog::apply`], called by the partition; the gateway and the cluster only read.
+//! A row describes a resource; its data is stored in the partitions. Every change goes through [`Catalog::apply`],
+//! which the partition calls. The gateway and the cluster only read.
 //!
-//! Invariants: a name (account, region, name) leads to at most one row; ids rise and are never given
-//! out twice; a row's version rises with everything that could change the configuration which the
-//! partitions derive from it (see `config.rs`), which includes that its redrive target comes or goes.
+//! Invariants: a name (account, region, name) maps to at most one row; IDs increase and are never reused; a row's
+//! version increases with every change that could affect the configuration derived from it (see `config.rs`), including
+//! the creation or deletion of its redrive target.
 
 mod attributes;
 mod change_feeds;
@@ -43,21 +43,21 @@ pub use topics::{SUBSCRIPTIONS_DROPPED_MAX, Subscription, SubscriptionCounts};
 pub use usage::{Growth, MetadataUsage};
 pub use values::{IAM_KIND_PREFIX, Value};
 
-/// What partition 0 knows besides messages.
+/// The cluster's metadata, stored in partition 0.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Catalog {
     queues: BTreeMap<u64, proto::QueueRow>,
     by_name: BTreeMap<Name, u64>,
-    /// Queues by the name that their redrive policy gives, whether or not that queue exists.
+    /// Source queues by the name of their redrive target, whether or not the target exists.
     by_redrive_target: BTreeMap<Name, BTreeSet<u64>>,
-    /// Names of queues that were deleted lately, and the same by time so that they can be forgotten.
+    /// Recently deleted queue names. `deleted_by_time` orders them for expiry.
     deleted: BTreeMap<Name, Timestamp>,
     deleted_by_time: BTreeSet<(Timestamp, Name)>,
-    /// How many queues, shards, tables and topics have a part in each partition.
+    /// The number of queues, shards, tables and topics stored in each partition.
     parts: BTreeMap<u32, usize>,
     next_queue: u64,
     move_tasks: BTreeMap<u64, proto::MoveTaskRow>,
-    /// A source's tasks, oldest first; at most [`move_tasks::TASKS_KEPT_MAX`].
+    /// The tasks of each source queue, oldest first; at most [`move_tasks::TASKS_RETAINED_MAX`].
     move_tasks_by_source: BTreeMap<u64, Vec<u64>>,
     next_move_task: u64,
     members: members::Members,
@@ -91,8 +91,8 @@ impl Default for Catalog {
     }
 }
 
-/// `account/region/name` in one string: one allocation a lookup, and one account's queues in one
-/// region stand together in order of name. None of the three can hold a slash.
+/// `account/region/name` as one string. A lookup needs one allocation, and the queues of an account in a region are
+/// adjacent and sorted by name. No component may contain a slash.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Name(Box<str>);
 
@@ -106,7 +106,7 @@ impl Name {
         Self(s.into())
     }
 
-    /// Refuses parts with a slash: different queues could get the same name. Gateways let none pass.
+    /// Rejects components with a slash, which could give two queues the same key. Gateways already reject them.
     fn check(parts: [&str; 3]) -> Result<(), proto::CatalogRefusal> {
         if parts.iter().any(|part| part.contains('/')) {
             return Err(proto::CatalogRefusal::Unspecified);
@@ -127,7 +127,7 @@ impl Name {
     }
 }
 
-/// Reads, for the gateway and the cluster.
+/// Read methods, used by the gateway and the cluster.
 impl Catalog {
     /// The row of a queue.
     pub fn queue(&self, id: QueueId) -> Option<&proto::QueueRow> {
@@ -150,18 +150,18 @@ impl Catalog {
         self.queues.get(self.by_name.get(&Name::of_arn(arn))?)
     }
 
-    /// How many queues, shards, tables and topics have a part in the partition.
+    /// The number of queues, shards, tables and topics stored in the partition.
     pub fn parts_in(&self, partition: PartitionId) -> usize {
         self.parts.get(&partition.0).copied().unwrap_or(0)
     }
 
-    /// Every queue, by id; delivery queues, too.
+    /// All queues by ID, including delivery queues.
     pub fn queues(&self) -> impl Iterator<Item = &proto::QueueRow> {
         self.queues.values()
     }
 
-    /// Up to `max` queues of an account in a region whose name begins with `prefix`, in order of name,
-    /// from the first one behind `after`.
+    /// Up to `max` queues of an account and region whose names start with `prefix`, in name order, starting after
+    /// `after`.
     pub fn queues_by_prefix(
         &self,
         account: &str,
@@ -183,7 +183,7 @@ impl Catalog {
             .collect()
     }
 
-    /// Whether an account has so many queues or more, in all regions.
+    /// Whether an account has at least `count` queues across all regions.
     pub fn has_queues(&self, account: &str, count: usize) -> bool {
         if self.by_name.len() < count {
             return false;
@@ -205,23 +205,23 @@ impl Catalog {
             .collect()
     }
 
-    /// When the queue of this name was deleted; `None` if the name is in use, or if that is forgotten (after a minute
-    /// at the earliest).
+    /// When the queue with this name was deleted. `None` if the name is in use, or if the record has expired (after at
+    /// least a minute).
     pub fn deleted_at(&self, account: &str, region: &str, name: &str) -> Option<Timestamp> {
         self.deleted.get(&Name::new(account, region, name)).copied()
     }
 
-    /// The number that the next queue, stream, shard's log, table, topic or subscription will have.
+    /// The ID of the next queue, stream, shard log, table, topic or subscription.
     pub fn next_queue_id(&self) -> QueueId {
         QueueId(self.next_queue)
     }
 
-    /// A move task, also one that has ended, as long as it is kept.
+    /// A move task, active or finished, as long as it is retained.
     pub fn move_task(&self, task: u64) -> Option<&proto::MoveTaskRow> {
         self.move_tasks.get(&task)
     }
 
-    /// A source's latest tasks, newest first.
+    /// The recent tasks of a source queue, newest first.
     pub fn move_tasks(&self, source: QueueId) -> Vec<&proto::MoveTaskRow> {
         let tasks = self.move_tasks_by_source.get(&source.0);
         tasks
@@ -232,7 +232,7 @@ impl Catalog {
             .collect()
     }
 
-    /// Tasks that have runners: the running ones, and those that are being cancelled.
+    /// The active tasks: those that are running or being cancelled.
     pub fn running_move_tasks(&self) -> Vec<&proto::MoveTaskRow> {
         self.move_tasks
             .values()
@@ -241,14 +241,14 @@ impl Catalog {
     }
 }
 
-/// Changes, for the partition.
+/// Write methods, used by the partition.
 impl Catalog {
     /// Ensures that no id up to `id` is assigned again. For `partition::recovery`.
     pub(crate) fn reserve_ids_through(&mut self, id: QueueId) {
         self.next_queue = self.next_queue.max(id.0.saturating_add(1));
     }
 
-    /// Applies one command. Never panics, whatever it holds: what is not a command is refused.
+    /// Applies one command. Never panics: a malformed command returns an error.
     pub(crate) fn apply(
         &mut self,
         at: Timestamp,
@@ -311,7 +311,7 @@ impl Catalog {
     }
 }
 
-/// The numbers of an account's entries in a region, in order of name, from the first one behind `after`.
+/// The IDs of an account's entries in a region, in name order, starting after `after`.
 fn after_name<'a>(
     names: &'a BTreeMap<Name, u64>,
     account: &str,

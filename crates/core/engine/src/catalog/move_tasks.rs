@@ -1,8 +1,8 @@
-//! The catalog's commands on move tasks: starting, cancelling, and progress as the runners on the source's partitions
-//! report it.
+//! Catalog commands for move tasks: start, cancel, and progress reports from the runners on the source queue's
+//! partitions.
 //!
-//! A task runs until each of its source's partitions has reported that it is finished: moved all, or
-//! stopped because the task was cancelled. Reports may come twice and in any order.
+//! A task runs until every partition of its source has reported that it is finished, either because it moved all
+//! messages or because the task was cancelled. Reports may be duplicated or reordered.
 
 use levada_types::Timestamp;
 
@@ -10,18 +10,18 @@ use super::Catalog;
 use crate::effects::Effects;
 use crate::proto::{self, CatalogRefusal as Refusal, MoveTaskStatus as Status};
 
-/// Tasks of one source that are remembered; the API lists at most ten.
+/// Maximum number of tasks retained per source queue. The API lists at most ten.
 pub(super) const TASKS_KEPT_MAX: usize = 10;
-/// The failure reason of a task whose destination was deleted, as the API gives it.
+/// The failure reason that the API reports for a task whose destination was deleted.
 pub(super) const DESTINATION_GONE: &str = "AWS.SimpleQueueService.NonExistentQueue";
 
-/// Whether the task has runners, so that another one on its source is refused.
+/// Whether the task is running or being cancelled. An active task blocks new tasks on its source.
 pub(super) fn is_active(task: &proto::MoveTaskRow) -> bool {
     matches!(task.status(), Status::Running | Status::Cancelling)
 }
 
 impl Catalog {
-    /// Starts a task; one at a time for each source.
+    /// Starts a task. A source queue can have only one active task.
     pub(super) fn start_move_task(
         &mut self,
         at: Timestamp,
@@ -62,7 +62,7 @@ impl Catalog {
         Ok(row)
     }
 
-    /// Cancels a task, or takes one partition's report.
+    /// Cancels a task, or records one partition's progress.
     pub(super) fn update_move_task(
         &mut self,
         command: proto::UpdateMoveTask,
@@ -90,7 +90,7 @@ impl Catalog {
     }
 }
 
-/// Records a partition's report. The number of moved messages may rise after the task has ended; its final status never
+/// Records a partition's progress. The moved count may increase after the task has ended, but its final status never
 /// changes.
 fn report(task: &mut proto::MoveTaskRow, command: &proto::UpdateMoveTask, partitions: &[u32]) {
     let moved = task

@@ -1,4 +1,5 @@
-//! Adds parts to a standard queue or topic. Parts are never removed or reordered, so messages and receipt handles stay valid.
+//! Adds partitions to a standard queue or topic. Partitions are never removed or reordered, so messages and receipt
+//! handles stay valid.
 
 use levada_types::QueueId;
 
@@ -7,7 +8,8 @@ use crate::effects::Effects;
 use crate::proto::{AddParts, CatalogRefusal as Refusal};
 
 impl Catalog {
-    /// The partitions of a queue or topic that can gain parts. A FIFO resource cannot, because its groups would move.
+    /// The partitions of a queue or topic, if it can gain more. A FIFO resource cannot, because its message groups
+    /// would move.
     pub fn growable_parts(&self, id: QueueId) -> Option<&[u32]> {
         match self.queue(id) {
             Some(row) => (!is_fifo(row) && row.subscription == 0).then_some(&row.partitions),

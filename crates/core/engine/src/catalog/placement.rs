@@ -1,8 +1,8 @@
-//! Where the copies of each partition should be: the catalog's rows of partitions.
+//! Replica placement: the catalog rows that assign each partition's replicas to nodes.
 //!
-//! The catalog's leader writes them (`cluster/replica_placement.rs`); each partition's leader changes its Raft group
-//! accordingly. Invariants: the nodes of a row are members when it is written; `begun`, once true, stays true; numbers
-//! of partitions have no gap beyond those that the cluster was made with.
+//! The catalog's leader writes them (`cluster/replica_placement.rs`), and each partition's leader reconciles its Raft
+//! group with them. Invariants: a row's nodes are members when it is written; `started` never reverts to false;
+//! partitions added after the cluster's creation have consecutive IDs.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use levada_types::PartitionId;
 use crate::effects::Effects;
 use crate::proto::{CatalogRefusal as Refusal, PartitionRow};
 
-/// Partitions that a cluster can have, the catalog among them.
+/// Maximum number of partitions in a cluster, including the catalog.
 pub const PARTITIONS_MAX: u32 = 1_025;
-/// Copies that a row can name.
+/// Maximum number of replicas in a row.
 const NODES_MAX: usize = 16;
 
-/// The rows.
+/// The placement rows and their version.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Placement {
     rows: BTreeMap<u32, PartitionRow>,
@@ -75,7 +75,7 @@ impl Placement {
         Ok(())
     }
 
-    /// Puts one node in the place of another in every row.
+    /// Replaces node `old` with `new` in every row.
     pub(super) fn replace(&mut self, old: u64, new: u64) {
         for row in self.rows.values_mut() {
             if row.leader == old {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_name_members_and_what_has_begun_stays_so() {
+    fn set_rejects_invalid_rows_and_never_clears_started() {
         let mut placement = Placement::default();
         let mut effects = Effects::default();
         let mut set = |placement: &mut Placement, row| {
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_takes_the_copies_over() {
+    fn replacement_node_inherits_replicas_and_leadership() {
         let mut placement = Placement::default();
         placement.load(row(1, &[1, 2, 3], true));
         placement.load(row(2, &[1, 2, 4], true));

@@ -1,4 +1,4 @@
-//! The catalog's commands on queues.
+//! Catalog commands for queues.
 
 use levada_types::{QueueId, Timestamp, limits};
 
@@ -8,7 +8,7 @@ use crate::effects::Effects;
 use crate::proto::{self, CatalogRefusal as Refusal};
 
 impl Catalog {
-    /// Returns the queue of that name if it has those attributes, or creates it.
+    /// Creates a queue, or returns the existing one if its attributes match.
     pub(super) fn create_queue(
         &mut self,
         at: Timestamp,
@@ -66,7 +66,7 @@ impl Catalog {
         Ok(row)
     }
 
-    /// Removes a queue and its move tasks, and reserves its name for a while. The partitions drop its messages.
+    /// Removes a queue and its move tasks, and temporarily reserves its name. The partitions drop its messages.
     pub(super) fn delete_queue(
         &mut self,
         at: Timestamp,
@@ -74,7 +74,7 @@ impl Catalog {
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         let row = self.queues.get(&queue);
-        // A delivery queue is removed with its subscription only.
+        // A delivery queue is only removed together with its subscription.
         row.filter(|row| row.subscription == 0)
             .ok_or(Refusal::NoSuchQueue)?;
         let row = self.queues.remove(&queue).ok_or(Refusal::NoSuchQueue)?;
@@ -90,7 +90,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Sets attributes. What changes nothing leaves the row, its version and its times as they are.
+    /// Sets attributes. If nothing changes, the row's version and modification time stay the same.
     pub(super) fn set_queue_attributes(
         &mut self,
         at: Timestamp,
@@ -107,7 +107,7 @@ impl Catalog {
         let mut row = old.clone();
         for (name, value) in command.attributes {
             if name == "FifoQueue" {
-                continue; // the kind of a queue never changes
+                continue; // the queue type is immutable
             } else if value.is_empty() {
                 row.attributes.remove(&name);
             } else {
@@ -127,7 +127,7 @@ impl Catalog {
         Ok(row)
     }
 
-    /// Adds tags, or gives them other values.
+    /// Adds or overwrites tags.
     pub(super) fn tag_queue(
         &mut self,
         command: proto::TagQueue,
@@ -150,7 +150,7 @@ impl Catalog {
         Ok(row.clone())
     }
 
-    /// Removes tags. A tag that the queue does not have is no error.
+    /// Removes tags. Missing tags are ignored.
     pub(super) fn untag_queue(
         &mut self,
         command: proto::UntagQueue,
@@ -167,7 +167,7 @@ impl Catalog {
         Ok(row.clone())
     }
 
-    /// Notes that a purge begins, unless one began less than a minute ago.
+    /// Records the start of a purge. Fails if another purge started less than a minute ago.
     pub(super) fn note_purge(
         &mut self,
         at: Timestamp,
@@ -184,7 +184,7 @@ impl Catalog {
         Ok(row.clone())
     }
 
-    /// Forgets the names of queues that were deleted a minute ago or earlier: they can be used again.
+    /// Releases the names of queues that were deleted at least a minute ago, so that they can be reused.
     pub(super) fn forget_deleted_names(&mut self, at: Timestamp) {
         while let Some((deleted_at, _)) = self.deleted_by_time.first()
             && at.millis_since(*deleted_at) >= limits::DELETED_NAME_REUSE_MS
@@ -195,12 +195,12 @@ impl Catalog {
         }
     }
 
-    /// Counts the parts of a queue that is new here.
+    /// Adds a new queue to the resource counts of its partitions.
     pub(super) fn count_parts(&mut self, row: &proto::QueueRow) {
         self.count_in(&row.partitions, true);
     }
 
-    /// Counts one part more, or one less, in each of these partitions.
+    /// Increments or decrements the resource count of each of these partitions.
     pub(super) fn count_in(&mut self, partitions: &[u32], is_more: bool) {
         for partition in partitions {
             let count = self.parts.entry(*partition).or_default();
@@ -211,8 +211,8 @@ impl Catalog {
         }
     }
 
-    /// Indexes a row by its name and redrive target. The caller has removed the old row's entries. A delivery queue has
-    /// none.
+    /// Indexes a row by its name and redrive target. The caller has removed the old row's entries. Delivery queues are
+    /// not indexed.
     pub(super) fn index(&mut self, row: &proto::QueueRow) {
         if row.subscription != 0 {
             return;
@@ -240,8 +240,8 @@ impl Catalog {
         }
     }
 
-    /// Called when the queue of this name was created, grown or deleted. Partitions know their redrive target by its id, so
-    /// the queues whose policy names it get a new version, and with it a new configuration.
+    /// Called when the queue with this name is created, grown or deleted. Partitions refer to a redrive target by ID,
+    /// so each queue whose policy names it gets a new version, and with it a new configuration.
     pub(super) fn redrive_target_changed(&mut self, target: &Name, effects: &mut Effects) {
         let Some(sources) = self.by_redrive_target.get(target) else {
             return;

@@ -1,4 +1,4 @@
-//! The catalog in a snapshot: a letter and an id (or a name) as the key, protobuf as the value.
+//! Snapshot encoding of the catalog. A key is a one-byte prefix and an ID or name; a value is a protobuf message.
 //!
 //! ```text
 //! 'd' name                    DeletedName
@@ -10,11 +10,11 @@
 //! 'q' queue   u64 big-endian  QueueRow
 //! 's' stream  u64 big-endian  StreamRow
 //! 't' table   u64 big-endian  TableRow
-//! 'u' first   u64 big-endian  SubscriptionRows, many in a row: a million rows would cost more than what is in them
+//! 'u' first   u64 big-endian  SubscriptionRows, batched to reduce the overhead per row
 //! 'v' kind 0 name             ValueRow
 //! ```
 //!
-//! Indices are built anew from the rows, which come in order: topics before their subscriptions.
+//! Indexes are rebuilt from the rows, which are read in key order, so topics precede their subscriptions.
 
 use bytes::Bytes;
 use levada_types::Timestamp;

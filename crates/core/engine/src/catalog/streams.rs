@@ -1,8 +1,8 @@
-//! The catalog's commands on streams. A row is replaced as a whole, and only if it still has the version that the
-//! author of the change read. The catalog gives numbers and times.
+//! Catalog commands for streams. A row is replaced as a whole, and only if its version matches the one that the
+//! proposer read. The catalog assigns IDs and timestamps.
 //!
-//! Invariants: a name leads to at most one stream; a shard's log has a number that no other log has or had; a child is
-//! opened a second later than its parents at least, so that its sequence numbers are greater.
+//! Invariants: a name maps to at most one stream; the ID of a shard's log is never reused; a child shard opens at least
+//! a second after its parents, so that its sequence numbers are greater.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use super::{Catalog, Name, after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogRefusal as Refusal, StreamQueueRow, StreamRow};
 
-/// Streams, by number and by name, and their shards by log.
+/// Streams by ID and by name, and indexes of their shards and queues.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Streams {
     pub(super) rows: BTreeMap<u64, StreamRow>,
     by_name: BTreeMap<Name, u64>,
-    /// The stream of each shard's log.
+    /// The stream ID for each shard log.
     logs: BTreeMap<u64, u64>,
-    /// The stream of each queue on one, by the queue's number.
+    /// The stream ID for each stream queue.
     queues: BTreeMap<u64, u64>,
     queues_by_name: BTreeMap<Name, u64>,
 }
@@ -56,9 +56,9 @@ impl Streams {
     }
 }
 
-/// Reads, for the gateway and the cluster.
+/// Read methods, used by the gateway and the cluster.
 impl Catalog {
-    /// A stream, by its number.
+    /// The stream with this ID.
     pub fn stream(&self, stream: u64) -> Option<&StreamRow> {
         self.streams.rows.get(&stream)
     }
@@ -72,14 +72,14 @@ impl Catalog {
         self.stream(*id)
     }
 
-    /// The stream of a shard's log, and the shard.
+    /// The stream and the shard that a log belongs to.
     pub fn shard_of(&self, log: LogId) -> Option<(&StreamRow, &proto::ShardRow)> {
         let row = self.stream(*self.streams.logs.get(&log.0)?)?;
         let shard = row.shards.iter().find(|shard| shard.log == log.0)?;
         Some((row, shard))
     }
 
-    /// The stream of a queue, and the queue; by its number, or that of its dead letters.
+    /// A stream queue and its stream, by the ID of the queue or of its dead-letter queue.
     pub fn stream_queue(&self, queue: u64) -> Option<(&StreamRow, &StreamQueueRow)> {
         let numbers = [Some(queue), queue.checked_sub(1)];
         numbers.into_iter().flatten().find_map(|number| {
@@ -89,8 +89,8 @@ impl Catalog {
         })
     }
 
-    /// Up to `max` queues on streams of an account in a region, in order of name, from the first one behind `after`,
-    /// on the streams that are `wanted`.
+    /// Up to `max` stream queues of an account and region, in name order, starting after `after`. Only includes the
+    /// streams that match `filter`.
     pub fn stream_queues_after(
         &self,
         account: &str,
@@ -107,12 +107,12 @@ impl Catalog {
             .collect()
     }
 
-    /// Every stream, by number.
+    /// All streams, by ID.
     pub fn streams(&self) -> impl Iterator<Item = &StreamRow> {
         self.streams.rows.values()
     }
 
-    /// Up to `max` streams of an account in a region, in order of name, from the first one behind `after`.
+    /// Up to `max` streams of an account and region, in name order, starting after `after`.
     pub fn streams_after(
         &self,
         account: &str,
@@ -214,14 +214,14 @@ impl Catalog {
         Ok(())
     }
 
-    /// Checks the names of new queues, which are unique within an account and region, over all its streams.
+    /// Checks that the names of new queues are unique among all stream queues of the account and region.
     fn must_have_free_names(&self, row: &StreamRow) -> Result<(), Refusal> {
         for queue in row.queues.iter().filter(|queue| queue.queue == 0) {
             let name = Name::new(&row.account, &row.region, &queue.name);
             if queue.name.contains('/')
                 || row.queues.iter().filter(|q| q.name == queue.name).count() > 1
             {
-                return Err(Refusal::Unspecified); // no gateway lets such a name pass
+                return Err(Refusal::Unspecified); // gateways already reject such names
             }
             if self.streams.queues_by_name.contains_key(&name) {
                 return Err(Refusal::StreamQueueExists);
@@ -230,7 +230,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Gives numbers and times to what has none.
+    /// Assigns IDs and timestamps to new shards, queues and consumers.
     fn number(&mut self, at: Timestamp, row: &mut StreamRow) {
         let opened: BTreeMap<u32, u64> = row
             .shards
@@ -259,7 +259,7 @@ impl Catalog {
             if queue.queue == 0 {
                 queue.queue = self.next_queue;
                 queue.created_at = at.as_millis();
-                // The number after the queue's is that of its dead letters.
+                // The ID after the queue's is reserved for its dead-letter queue.
                 self.next_queue += 2;
             }
         }
@@ -298,7 +298,7 @@ impl Catalog {
         effects.catalog_queues.extend(numbers.map(QueueId));
     }
 
-    /// Adds a stream's shards to the number of parts in their partitions, or subtracts them.
+    /// Adds a stream's shards to the resource counts of their partitions, or subtracts them.
     pub(super) fn count_shards(&mut self, stream: u64, are_there: bool) {
         let shards = self.streams.rows.get(&stream).map(|row| &row.shards);
         let partitions: Vec<u32> = shards
@@ -310,7 +310,7 @@ impl Catalog {
     }
 }
 
-/// Whether the shards of the new row have other configurations than those of the old one.
+/// Whether replacing `old` with `new` changes the configuration of any shard.
 fn reconfigures(old: &StreamRow, new: &StreamRow) -> bool {
     let shard = |shard: &proto::ShardRow| (shard.log, shard.pending, shard.end != 0);
     let queue = |queue: &StreamQueueRow| {
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_gets_numbers_and_its_name_is_taken() {
+    fn create_stream_assigns_ids_and_rejects_duplicate_name() {
         let mut catalog = Catalog::default();
         let row = orders(&mut catalog);
         assert_eq!((row.stream, row.version, row.shards_version), (1, 1, 1));
@@ -398,11 +398,11 @@ mod tests {
         catalog.drop_stream(1, &mut Effects::default()).unwrap();
         assert_eq!(catalog.parts_in(levada_types::PartitionId(1)), 0);
         assert!(catalog.shard_of(QueueId(3)).is_none());
-        assert_eq!(orders(&mut catalog).stream, 4, "numbers are never reused");
+        assert_eq!(orders(&mut catalog).stream, 4, "IDs are never reused");
     }
 
     #[test]
-    fn of_two_authors_one_is_told_to_look_again() {
+    fn update_with_stale_version_is_rejected() {
         let mut catalog = Catalog::default();
         let row = orders(&mut catalog);
         let tagged = StreamRow {
@@ -413,7 +413,7 @@ mod tests {
         assert_eq!(
             (set_once.version, set_once.shards_version),
             (2, 1),
-            "no shard is concerned"
+            "no shard is affected"
         );
         assert_eq!(
             set(&mut catalog, 7_000, row.clone(), row.version),
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_gets_a_number_for_itself_and_one_for_its_dead_letters() {
+    fn stream_queue_reserves_a_second_id_for_its_dead_letter_queue() {
         let mut catalog = Catalog::default();
         let mut row = orders(&mut catalog);
         row.queues.extend([queue("a"), queue("b")]);
@@ -481,7 +481,7 @@ mod tests {
             found.iter().map(|(_, queue)| queue.name.as_str()).collect()
         };
         assert_eq!((names(None), names(Some("a"))), (vec!["a", "b"], vec!["b"]));
-        // Another stream of the account cannot have one of that name.
+        // Another stream of the account cannot reuse the queue name.
         let other = StreamRow {
             name: "other".into(),
             queues: vec![queue("b")],
@@ -497,12 +497,12 @@ mod tests {
     }
 
     #[test]
-    fn shards_are_told_of_queues_that_have_begun() {
+    fn shard_config_includes_only_started_queues() {
         let mut catalog = Catalog::default();
         let mut row = orders(&mut catalog);
         row.queues.push(queue("a"));
         let mut row = set(&mut catalog, 6_000, row, 1).unwrap();
-        assert_eq!(row.shards_version, 1, "where it begins is not known yet");
+        assert_eq!(row.shards_version, 1, "the start is not known yet");
         assert!(shard_config_of(&row, &row.shards[0]).queues.is_empty());
         row.queues[0].started_at = 6_100;
         row.queues[0].starts = [(0, 17)].into();
@@ -516,7 +516,7 @@ mod tests {
         row.queues[0].set_status(proto::StreamStatus::Active);
         row.queues[0].tags = [("a".into(), "b".into())].into();
         let mut row = set(&mut catalog, 6_300, row, 3).unwrap();
-        assert_eq!(row.shards_version, 2, "no shard is concerned");
+        assert_eq!(row.shards_version, 2, "no shard is affected");
         row.queues[0].receive_count_max = 3;
         let mut row = set(&mut catalog, 6_400, row, 4).unwrap();
         assert_eq!(row.shards_version, 3);

@@ -1,8 +1,8 @@
-//! The catalog's commands on tables. A row is replaced as a whole, and only if it still has the version that the author
-//! of the change read. The catalog gives numbers and times.
+//! Catalog commands for tables. A row is replaced as a whole, and only if its version matches the one that the proposer
+//! read. The catalog assigns IDs and timestamps.
 //!
-//! Invariants: a name leads to at most one table; all tables of an account in a region are in one partition, so that a
-//! transaction over any of them is one command of one partition. Blob stores are placed independently.
+//! Invariants: a name maps to at most one table; all tables of an account and region share one partition, so that any
+//! transaction is a single command on a single partition. Blob stores are placed independently.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::{Catalog, Name, after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogRefusal as Refusal, TableRow};
 
-/// Tables, by number and by name.
+/// Tables by ID and by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Tables {
     pub(super) rows: BTreeMap<u64, TableRow>,
@@ -35,9 +35,9 @@ impl Tables {
     }
 }
 
-/// Reads, for the gateway and the cluster.
+/// Read methods, used by the gateway and the cluster.
 impl Catalog {
-    /// A table, by its number.
+    /// The table with this ID.
     pub fn table(&self, table: u64) -> Option<&TableRow> {
         self.tables.rows.get(&table)
     }
@@ -48,12 +48,12 @@ impl Catalog {
         self.table(*id)
     }
 
-    /// Every table, by number.
+    /// All tables, by ID.
     pub fn tables(&self) -> impl Iterator<Item = &TableRow> {
         self.tables.rows.values()
     }
 
-    /// Up to `max` tables of an account in a region, in order of name, from the first one behind `after`.
+    /// Up to `max` tables of an account and region, in name order, starting after `after`.
     pub fn tables_after(
         &self,
         account: &str,
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn only_indexes_concern_the_partition() {
+    fn config_version_increases_for_index_changes_but_not_billing() {
         let mut catalog = Catalog::default();
         let mut table = set(&mut catalog, row("1", "leases", 3), 0).unwrap();
         table.on_demand = true;

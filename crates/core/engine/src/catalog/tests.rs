@@ -1,4 +1,4 @@
-//! The catalog, command by command.
+//! Tests of the individual catalog commands.
 
 use levada_types::NodeId;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::proto::{CatalogRefusal as Refusal, MoveTaskStatus as Status, catalog::Kind};
 use crate::snapshot::Rows;
 
-/// A catalog with a clock, and what its last command changed.
+/// A catalog, a clock, and the effects of the last command.
 #[derive(Default)]
 struct Bench {
     catalog: Catalog,
@@ -89,7 +89,7 @@ impl Bench {
         self.task(Kind::UpdateMoveTask(command))
     }
 
-    /// The catalog that a snapshot of this one restores to, rows given backwards.
+    /// Restores a catalog from a snapshot of this one, loading the rows in reverse order.
     fn restored(&self) -> Catalog {
         let mut rows = Rows::default();
         self.catalog.encode(&mut rows);
@@ -119,7 +119,7 @@ fn report(task: u64, partition: u32, moved: u64, finished: bool) -> proto::Updat
 }
 
 #[test]
-fn creating_twice_gives_the_same_queue() {
+fn create_queue_is_idempotent() {
     let mut bench = Bench::default();
     let row = bench.create("a", &[("DelaySeconds", "5")]).unwrap();
     assert_eq!(bench.effects.catalog_queues, [QueueId(1)]);
@@ -137,7 +137,7 @@ fn creating_twice_gives_the_same_queue() {
 }
 
 #[test]
-fn a_deleted_name_is_taken_for_a_minute() {
+fn deleted_name_is_reserved_for_a_minute() {
     let mut bench = Bench {
         at_ms: 1_000,
         ..Default::default()
@@ -157,13 +157,13 @@ fn a_deleted_name_is_taken_for_a_minute() {
     assert_eq!(
         bench.create("a", &[]).unwrap().queue,
         2,
-        "ids are not given out twice"
+        "IDs are never reused"
     );
     assert_eq!(bench.catalog.deleted_at(name.0, name.1, name.2), None);
 }
 
 #[test]
-fn the_gateway_may_free_a_deleted_name_sooner() {
+fn reuse_after_ms_shortens_the_name_reservation() {
     let mut bench = Bench::default();
     bench.create("a", &[]).unwrap();
     bench.delete(1);
@@ -179,7 +179,7 @@ fn the_gateway_may_free_a_deleted_name_sooner() {
 }
 
 #[test]
-fn attributes_come_back_as_set_and_an_empty_value_removes() {
+fn attributes_are_stored_verbatim_and_empty_value_removes_one() {
     let mut bench = Bench::default();
     bench.create("a", &[("Policy", "{ }")]).unwrap();
     bench.at_ms = 9;
@@ -202,7 +202,7 @@ fn attributes_come_back_as_set_and_an_empty_value_removes() {
 }
 
 #[test]
-fn tags_have_a_bound() {
+fn tagging_beyond_50_tags_is_rejected() {
     let mut bench = Bench::default();
     bench.create("a", &[]).unwrap();
     let tags = (0..50).map(|n| (format!("k{n}"), "v".into())).collect();
@@ -230,7 +230,7 @@ fn tags_have_a_bound() {
 }
 
 #[test]
-fn a_purge_is_refused_for_a_minute() {
+fn second_purge_within_a_minute_is_rejected() {
     let mut bench = Bench {
         at_ms: 5,
         ..Default::default()
@@ -270,7 +270,7 @@ fn queues_are_listed_by_prefix_and_page() {
 }
 
 #[test]
-fn dead_letter_sources_follow_the_policy_and_the_target() {
+fn dead_letter_sources_track_policy_changes_and_target_deletion() {
     let mut bench = Bench::default();
     let policy = |name: &str| {
         let arn = format!("arn:aws:sqs:us-east-1:000000000000:{name}");
@@ -303,7 +303,7 @@ fn dead_letter_sources_follow_the_policy_and_the_target() {
     assert_eq!(
         bench.effects.catalog_queues,
         [QueueId(1), QueueId(3)],
-        "the source changes with it"
+        "the source queue changes too"
     );
     assert_eq!(
         bench.catalog.queue(QueueId(3)).unwrap().version,
@@ -323,7 +323,7 @@ fn a_move_task_ends_when_each_partition_has_finished() {
     bench.update(report(task, 1, 5, false)).unwrap();
     bench.update(report(task, 2, 4, true)).unwrap();
     bench.update(report(task, 2, 4, true)).unwrap();
-    assert!(!bench.effects.catalog_other, "said before");
+    assert!(!bench.effects.catalog_other, "duplicate report");
     bench.update(report(task, 77, 9, true)).unwrap();
     assert_eq!(bench.catalog.running_move_tasks().len(), 1);
     let row = bench.update(report(task, 1, 6, true)).unwrap();
@@ -357,7 +357,7 @@ fn a_cancelled_task_waits_for_its_runners() {
 }
 
 #[test]
-fn a_task_fails_with_its_destination_and_goes_with_its_source() {
+fn move_task_fails_if_destination_is_deleted_and_is_removed_with_source() {
     let mut bench = Bench::default();
     for name in ["dead", "to"] {
         bench.create(name, &[]).unwrap();
@@ -375,7 +375,7 @@ fn a_task_fails_with_its_destination_and_goes_with_its_source() {
 }
 
 #[test]
-fn the_last_ten_tasks_are_kept_newest_first() {
+fn last_ten_move_tasks_are_retained_newest_first() {
     let mut bench = Bench::default();
     bench.create("dead", &[]).unwrap();
     for _ in 0..12 {
@@ -394,7 +394,7 @@ fn the_last_ten_tasks_are_kept_newest_first() {
 }
 
 #[test]
-fn members_come_and_go() {
+fn member_can_be_added_and_removed() {
     let mut bench = Bench::default();
     let member = proto::MemberRow {
         node: 5,
@@ -418,7 +418,7 @@ fn members_come_and_go() {
 }
 
 #[test]
-fn an_accounts_queues_are_counted_over_its_regions() {
+fn account_queue_count_spans_regions() {
     let mut bench = Bench::default();
     for (account, region) in [("1", "a"), ("1", "b"), ("10", "a"), ("0", "a"), ("2", "a")] {
         let command = proto::CreateQueue {

@@ -1,8 +1,8 @@
-//! Small values that every node has at hand, by kind and name: users and their keys, policies. What they mean is their
-//! author's business.
+//! A key-value store for small values that every node needs locally, such as users, access keys and policies. Values
+//! are keyed by kind and name, and are opaque to the catalog.
 //!
-//! Invariants: a change of several values is made whole or not at all; a version is never given twice, also not to a value that
-//! was removed and made again.
+//! Invariants: a write of several values is atomic; a version is never reused, even if a value is deleted and
+//! recreated.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -16,9 +16,9 @@ use crate::effects::Effects;
 use crate::format::Format;
 use crate::proto::{self, CatalogRefusal as Refusal, ValueRow};
 
-/// Bytes of one value.
+/// Maximum size of one value.
 const VALUE_BYTES_MAX: usize = 256 * 1024;
-/// Bytes of all values with their names. Quotas normally keep the total far below this limit.
+/// Maximum size of all values, including their names. Quotas normally keep the total far below this limit.
 const ALL_BYTES_MAX: usize = 768 * 1024 * 1024;
 /// Additional bytes for IAM and for the cluster's own settings.
 const RESERVE_BYTES: usize = 64 * 1024 * 1024;
@@ -26,7 +26,7 @@ const RESERVE_BYTES: usize = 64 * 1024 * 1024;
 const LEGACY_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// The prefix of the kinds that hold users, roles, policies and access keys.
 pub const IAM_KIND_PREFIX: &str = "iam/";
-/// Values of one change.
+/// Maximum number of writes in one command.
 const WRITES_MAX: usize = 256;
 
 /// Kind and name.
@@ -37,16 +37,16 @@ type Key = (Box<str>, Box<str>);
 pub(super) struct Values {
     rows: BTreeMap<Key, Value>,
     bytes: usize,
-    /// The version that was given last.
+    /// The last assigned version.
     pub(super) version: u64,
 }
 
-/// One value.
+/// A stored value and its version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Value {
-    /// What its author put there.
+    /// The value's contents.
     pub bytes: Bytes,
-    /// Another one after each change.
+    /// Changes with each write.
     pub version: u64,
     /// The encoded row, of which `bytes` is a slice. Snapshots share it instead of copying all values.
     row: Bytes,
@@ -78,12 +78,12 @@ fn size_of(kind: &str, name: &str, value: &Bytes) -> usize {
 }
 
 impl Catalog {
-    /// A value.
+    /// The value with this kind and name.
     pub fn value(&self, kind: &str, name: &str) -> Option<&Value> {
         self.values.rows.get(&(kind.into(), name.into()))
     }
 
-    /// Up to `max` values of a kind whose name begins with `prefix`, by name, from the first one behind `after`.
+    /// Up to `max` values of a kind whose names start with `prefix`, in name order, starting after `after`.
     pub fn values(
         &self,
         kind: &str,
@@ -104,7 +104,7 @@ impl Catalog {
             .collect()
     }
 
-    /// Rises with each change of a value.
+    /// Increases with each write of any value.
     pub fn values_version(&self) -> u64 {
         self.values.version
     }
@@ -141,7 +141,7 @@ impl Catalog {
         }
     }
 
-    /// Whether there is room for writes whose new values have `added` bytes.
+    /// Whether the catalog has capacity for writes whose new values total `added` bytes.
     fn has_room(&self, format: Format, writes: &[proto::ValueWrite], added: usize) -> bool {
         if !format.has_catalog_reserve() {
             return added == 0 || self.values.bytes + added <= LEGACY_BYTES_MAX;
@@ -159,7 +159,7 @@ impl Catalog {
                 <= ALL_BYTES_MAX + if uses_reserve { RESERVE_BYTES } else { 0 }
     }
 
-    /// Makes all changes, or none.
+    /// Applies all writes, or none.
     pub(super) fn set_values(
         &mut self,
         format: Format,
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_made_whole_or_not_at_all() {
+    fn multi_value_write_is_atomic() {
         let mut catalog = Catalog::default();
         let both = vec![
             write("a", Some("1"), Some(0)),
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_not_given_twice() {
+    fn recreated_value_gets_a_new_version() {
         let mut catalog = Catalog::default();
         set(&mut catalog, vec![write("a", Some("1"), None)]).unwrap();
         set(&mut catalog, vec![write("a", None, Some(1))]).unwrap();
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_are_of_one_kind_and_prefix() {
+    fn listing_filters_by_kind_and_prefix() {
         let mut catalog = Catalog::default();
         for name in ["1/a", "1/b", "1/c", "2/a"] {
             set(&mut catalog, vec![write(name, Some("x"), None)]).unwrap();
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_bounded() {
+    fn writes_beyond_size_or_count_limits_are_rejected() {
         let mut catalog = Catalog::default();
         let mut large = write("a", None, None);
         large.value = Some(Bytes::from(vec![0; VALUE_BYTES_MAX + 1]));

@@ -1,8 +1,8 @@
-//! Receive attempts: what was returned for an attempt id, so that the same can be returned again.
+//! Receive attempts: records the messages returned for an attempt ID, so that a retry returns the same messages.
 //!
-//! An attempt can be repeated within five minutes of its first receive, as long as all its messages are still in flight
-//! by that receive and none was changed: the queue invalidates the attempt as soon as one is deleted, changed, expired
-//! or returned. So there are never more attempts than claims.
+//! An attempt can be retried within five minutes of its first receive, as long as all its claims are active and
+//! unchanged. The queue invalidates the attempt as soon as one of its messages is deleted, changed, expired or
+//! returned, so there are never more attempts than claims.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ pub(super) struct Attempt {
     positions: Vec<u64>,
 }
 
-/// The attempts of one queue's part in one partition that can be repeated.
+/// The retryable receive attempts of one queue partition.
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
     by_key: BTreeMap<Key, Attempt>,
@@ -27,12 +27,12 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    /// What the attempt returned, if it can be repeated.
+    /// The positions that the attempt returned, if it can be retried.
     pub(super) fn positions(&self, key: &Key) -> Option<Vec<u64>> {
         Some(self.by_key.get(key)?.positions.clone())
     }
 
-    /// Remembers an attempt, in place of an earlier one with the same id.
+    /// Records an attempt, replacing an earlier one with the same ID.
     pub(super) fn insert(&mut self, first_at: Timestamp, key: Key, positions: Vec<u64>) {
         self.remove(&key);
         self.by_time.insert((first_at, key));
@@ -45,9 +45,9 @@ impl Attempts {
         );
     }
 
-    /// Forgets an attempt whose claim on `position` has ended or was changed.
+    /// Removes an attempt whose claim on `position` has ended or was changed.
     pub(super) fn invalidate(&mut self, key: &Key, position: u64) {
-        // A later attempt may have the same id, after five minutes.
+        // After five minutes, a later attempt may reuse the ID.
         if self
             .by_key
             .get(key)
@@ -57,7 +57,7 @@ impl Attempts {
         }
     }
 
-    /// Forgets the attempts of five minutes ago and earlier.
+    /// Evicts the attempts that are at least five minutes old.
     pub(super) fn forget(&mut self, at: Timestamp) {
         while let Some((first_at, key)) = self.by_time.first().copied()
             && at.millis_since(first_at) >= limits::DEDUPLICATION_WINDOW_MS
@@ -66,7 +66,6 @@ impl Attempts {
         }
     }
 
-    /// Forgets all.
     pub(super) fn clear(&mut self) {
         self.by_key.clear();
         self.by_time.clear();

@@ -1,10 +1,10 @@
-//! What was sent to a FIFO queue, or published to a FIFO topic, in the last five minutes, by deduplication id.
+//! The deduplication IDs that were sent to a FIFO queue, or published to a FIFO topic, in the last five minutes.
 //!
-//! The window runs from the first send and is not prolonged by a duplicate. It outlives the message's deletion; a purge
-//! of the queue ends it. A duplicate is answered with the first message's own id and position.
+//! The window starts at the first send, and a duplicate does not extend it. Deleting the message does not end the
+//! window, but purging the queue does. A duplicate send returns the original message's ID and position.
 //!
-//! A busy queue has millions of entries, so they are one list in order of time, and a hash table of indexes into that
-//! list. Nothing depends on the order of the hash table.
+//! A busy queue has millions of entries, so they are stored in one list in time order, with a hash table of indexes
+//! into that list. Nothing depends on the iteration order of the hash table.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,7 @@ use crate::transfer::{spread_of_group, spread_of_position};
 /// A hash of a deduplication id, and of the group if the scope is the group.
 pub(crate) type Key = [u8; 16];
 
-/// The key of a send; `None` if it has no deduplication id, which only a transfer leaves out.
+/// The key of a send. `None` without a deduplication ID, which only transfers omit.
 pub(crate) fn key_of(deduplication: &[u8], group: Option<&str>) -> Option<Key> {
     let id: Key = deduplication.try_into().ok()?;
     let Some(group) = group else { return Some(id) };
@@ -55,14 +55,14 @@ struct Moment {
     sends: usize,
 }
 
-/// The table of one queue's part in one partition.
+/// The deduplication table of one queue or topic partition.
 #[derive(Debug, Default)]
 pub(crate) struct Deduplication {
-    /// In order of their sends.
+    /// In send order.
     entries: VecDeque<Entry>,
     /// The send times of `entries`, in the same order.
     moments: VecDeque<Moment>,
-    /// Numbers of entries, counted from the first one ever; the lowest 32 bits are enough to find one.
+    /// The sequence numbers of the entries, truncated to 32 bits, which is enough to locate one.
     numbers: HashTable<u32>,
     /// The number of `entries[0]`.
     first_number: u32,
@@ -70,7 +70,7 @@ pub(crate) struct Deduplication {
     tagged: usize,
 }
 
-/// Keys are hashes already; their halves are mixed so that others spread well too.
+/// Keys are normally hashes already. Mixing the two halves also distributes other keys well.
 fn hash_of(key: &Key) -> u64 {
     let number = u128::from_le_bytes(*key);
     // Truncated to the lower half on purpose.
@@ -120,7 +120,7 @@ impl Deduplication {
             .get(number.wrapping_sub(self.first_number) as usize)
     }
 
-    /// Remembers a first send. `at` never runs back, and the table must not have the key.
+    /// Records a first send. `at` must not decrease, and the key must not be in the table.
     pub(crate) fn insert(&mut self, at: Timestamp, key: Key, first: First) {
         self.push(at, key, first, 0);
     }
@@ -132,7 +132,7 @@ impl Deduplication {
 
     fn push(&mut self, at: Timestamp, key: Key, first: First, tag: u64) {
         let Ok(index) = u32::try_from(self.entries.len()) else {
-            return; // four billion sends in five minutes are beyond any machine
+            return; // no machine reaches four billion sends in five minutes
         };
         let number = self.first_number.wrapping_add(index);
         self.entries.push_back(Entry { key, first, tag });
@@ -148,11 +148,11 @@ impl Deduplication {
         });
     }
 
-    /// Forgets what was sent five minutes ago or earlier.
+    /// Evicts the entries that are at least five minutes old.
     pub(crate) fn forget(&mut self, at: Timestamp) {
         let old = |moment: &Moment| at.millis_since(moment.at) >= limits::DEDUPLICATION_WINDOW_MS;
         if self.moments.back().is_some_and(old) {
-            *self = Self::default(); // gives the memory back, too
+            *self = Self::default(); // also frees the memory
             return;
         }
         while let Some(moment) = self.moments.pop_front_if(|moment| old(moment)) {
@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_window_runs_from_the_first_send() {
+    fn entry_expires_five_minutes_after_the_first_send() {
         let mut table = Deduplication::default();
         let first = First {
             position: 7,
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_found_while_others_come_and_go() {
+    fn lookup_works_across_eviction_and_index_wraparound() {
         let mut table = Deduplication {
             first_number: u32::MAX - 500,
             ..Default::default()
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_counts_only_in_its_scope() {
+    fn key_includes_the_group_only_with_group_scope() {
         let id = [3; 16];
         assert_eq!(key_of(&id, None), Some(id));
         assert_ne!(key_of(&id, Some("a")), key_of(&id, Some("b")));

@@ -1,11 +1,11 @@
 //! A FIFO queue's delay: which positions are still delayed.
 //!
-//! A FIFO queue has one delay for all its messages, and AWS applies a change of it to waiting messages too (standard
-//! queues: only to later ones). Positions and send times rise together, so the delayed messages are always the newest:
-//! every position from [`Delay::visible_below`] on.
+//! A FIFO queue has one delay for all its messages. AWS also applies a changed delay to waiting messages, unlike in
+//! standard queues. Positions and send times increase together, so the delayed messages are always the newest: every
+//! position from [`Delay::visible_below`] on.
 //!
-//! Send times are kept to the millisecond for messages that were delayed when they were sent, else to [`COARSE_MS`]:
-//! those are needed only if the queue gets a delay later.
+//! Send times have millisecond precision for messages that were sent with a delay. Other messages use [`COARSE_MS`],
+//! because their times matter only if the queue gets a delay later.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,21 +14,21 @@ use levada_types::{Timestamp, limits};
 
 use crate::snapshot::{Reader, RestoreError, Writer};
 
-/// How exactly send times are kept while the queue has no delay.
+/// The precision of send times while the queue has no delay.
 const COARSE_MS: u64 = 1_000;
-/// No message is delayed for longer, so no older send time is needed.
+/// The maximum delay. Older send times are not needed.
 const DELAY_MS_MAX: u64 = limits::DELAY_SECS_MAX as u64 * 1_000;
 
-/// Messages that were sent at one time: positions from `first` to the next run's.
+/// Messages with the same send time: the positions from `first` up to the next run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
     first: u64,
     sent_at: Timestamp,
-    /// How many of them wait.
+    /// The number of waiting messages in the run.
     waiting: u64,
 }
 
-/// The send times of the last 15 minutes, and where the delayed ones begin.
+/// The send times of the last 15 minutes, and the first delayed position.
 #[derive(Debug)]
 pub(super) struct Delay {
     runs: VecDeque<Run>,
@@ -58,7 +58,7 @@ impl Delay {
         self.delayed
     }
 
-    /// Adds a message that was just sent. `position` is above all before it, `at` never runs back.
+    /// Adds a newly sent message. `position` must increase, and `at` must not decrease.
     pub(super) fn push(&mut self, position: u64, at: Timestamp, delay_ms: u64) {
         let same_run_ms = if delay_ms == 0 { COARSE_MS } else { 1 };
         let run = match self.runs.back() {
@@ -95,8 +95,7 @@ impl Delay {
         }
     }
 
-    /// Brings `visible_below` up to date with the time and the delay. Returns the positions that can
-    /// be seen now and could not be seen before.
+    /// Updates `visible_below` for the current time and delay. Returns the positions that became visible.
     pub(super) fn refresh(&mut self, at: Timestamp, delay_ms: u64) -> Range<u64> {
         let before = self.visible_below;
         let visible_runs = match delay_ms {
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_set_later_holds_back_what_is_there() {
+    fn delay_set_later_applies_to_waiting_messages() {
         let mut delay = Delay::default();
         delay.push(1, ms(0), 0);
         delay.push(2, ms(900), 0);
@@ -233,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn send_times_are_forgotten_after_the_longest_delay() {
+    fn send_times_are_evicted_after_the_maximum_delay() {
         let mut delay = Delay::default();
         delay.push(1, ms(0), 0);
         delay.push(2, ms(DELAY_MS_MAX), 0);

@@ -1,4 +1,4 @@
-//! Fencing tokens by deduplication id, which prevent two parts of a queue from both accepting an id (ADR 73).
+//! Fencing tokens by deduplication ID, which prevent two partitions of a queue from both accepting an ID (ADR 73).
 //!
 //! The fence of an id never decreases. A fence that is too high only causes a retry, so the lowest fences are evicted
 //! by merging them into one floor for all ids.

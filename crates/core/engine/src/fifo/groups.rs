@@ -1,23 +1,21 @@
-//! The groups of a FIFO queue: which positions wait in each, and which groups may be served.
+//! The message groups of a FIFO queue: the waiting positions of each, and the order in which groups are served.
 //!
-//! Invariants, for each group that is here:
-//! - it has a message that waits or is in flight (else it is removed),
-//! - its waiting positions ascend, and so do those in flight,
-//! - if a message waits, the first waiting position is in exactly one of `free` (nothing that was sent before it is in
-//!   flight) and `blocked` (something is),
+//! Invariants of each group:
+//! - it has a waiting or in-flight message (otherwise it is removed),
+//! - its waiting positions are sorted, and so are its in-flight positions,
+//! - its first waiting position, if any, is in exactly one of `free` (no earlier message is in flight) and `blocked`,
 //! - it is in `order` if it is free and its first message is not delayed.
 //!
-//! Groups take turns: one that was served and is free again goes behind all that wait (`place.rs`).
+//! Groups are served round-robin: a group that becomes free again is ranked after all waiting messages (`rank.rs`).
 //!
-//! Group numbers are reused, so they depend on past commands: they are used within `fifo` only, and no snapshot has
-//! them.
+//! Group numbers are reused, so they depend on past commands. They never leave `fifo` or appear in a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::place::{Place, Turns};
 
-/// A group's place in the slab.
+/// A group's index in the slab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct GroupNumber(u32);
 
@@ -25,19 +23,19 @@ pub(super) struct GroupNumber(u32);
 struct Group {
     name: Arc<str>,
     waiting: VecDeque<u64>,
-    /// In order; usually the few that one receive has claimed.
+    /// Sorted. Usually the few positions that one receive has claimed.
     in_flight: Vec<u64>,
-    /// The default for a group that was not served yet or is blocked, and by the rules of the first format.
+    /// Has the default value if the group is blocked or was never served, and always in format 1.
     place: Place,
 }
 
 impl Group {
-    /// Only messages below this position can be claimed: those behind a message in flight wait for it.
+    /// The first in-flight position. Only messages before it can be claimed.
     fn end(&self) -> u64 {
         self.in_flight.first().copied().unwrap_or(u64::MAX)
     }
 
-    /// Whether nothing that was sent before its first waiting message is in flight.
+    /// Whether the group has a waiting message and no earlier message in flight.
     fn is_free(&self) -> bool {
         let first = self.waiting.front();
         first.is_some_and(|first| *first < self.end())
@@ -61,7 +59,7 @@ pub(super) struct Groups {
     unused: Vec<GroupNumber>,
     free: BTreeMap<u64, GroupNumber>,
     blocked: BTreeMap<u64, GroupNumber>,
-    /// The order of service.
+    /// The delivery order of the groups.
     order: BTreeMap<Place, GroupNumber>,
     turns: Turns,
     /// Messages from this position on are delayed.
@@ -86,7 +84,7 @@ impl Default for Groups {
 }
 
 impl Groups {
-    /// Messages that wait, in all groups.
+    /// The number of waiting messages in all groups.
     pub(super) fn waiting(&self) -> u64 {
         self.waiting
     }
@@ -118,7 +116,7 @@ impl Groups {
         self.order.first_key_value().map(|(_, group)| *group)
     }
 
-    /// Messages from `position` on are delayed, and no others.
+    /// Sets the first delayed position.
     pub(super) fn set_visible_below(&mut self, position: u64) {
         let before = std::mem::replace(&mut self.visible_below, position);
         if before == position {
@@ -145,7 +143,7 @@ impl Groups {
             .min()
     }
 
-    /// The free group whose first waiting message this is.
+    /// The free group whose first waiting message is at `position`.
     pub(super) fn free_at(&self, position: u64) -> Option<GroupNumber> {
         self.free.get(&position).copied()
     }
@@ -158,8 +156,8 @@ impl Groups {
         self.free.range(range).map(|(_, group)| *group)
     }
 
-    /// Up to `max` waiting positions in the range, blocked or not, lowest first. Reads only groups whose first waiting
-    /// position is not above the last of them.
+    /// The lowest `max` waiting positions in the range, blocked or not. Skips the groups whose first waiting position
+    /// is beyond the result.
     pub(super) fn waiting_in(&self, range: std::ops::Range<u64>, max: usize) -> BTreeSet<u64> {
         let mut found = BTreeSet::<u64>::new();
         for heads in [&self.free, &self.blocked] {
@@ -191,7 +189,7 @@ impl Groups {
         self.get(group).waiting.front().copied()
     }
 
-    /// The last waiting position of the group of this name.
+    /// The last waiting position of the named group.
     pub(super) fn last_waiting(&self, name: &str) -> Option<u64> {
         self.get(*self.by_name.get(name)?).waiting.back().copied()
     }
@@ -201,7 +199,7 @@ impl Groups {
         self.get(group).end()
     }
 
-    /// The group's positions below `end` that nothing blocks.
+    /// The group's unblocked positions below `end`.
     pub(super) fn claimable_below(
         &self,
         group: GroupNumber,
@@ -219,7 +217,7 @@ impl Groups {
         u32::try_from(group.waiting.partition_point(|p| *p < end)).unwrap_or(u32::MAX)
     }
 
-    /// Adds a message behind all others of its group. Returns whether nothing of the group is in flight.
+    /// Appends a message to its group. Returns whether the group has no message in flight.
     pub(super) fn push(&mut self, name: &str, position: u64) -> bool {
         let number = self.number_of(name);
         let group = self.get_mut(number);
@@ -236,7 +234,7 @@ impl Groups {
         free
     }
 
-    /// Takes the first waiting message out; it is in flight from now on.
+    /// Marks the group's first waiting message as in flight.
     pub(super) fn claim_first(&mut self, number: GroupNumber) {
         self.unindex(number);
         let group = self.get_mut(number);
@@ -270,8 +268,8 @@ impl Groups {
         true
     }
 
-    /// Returns a message that was in flight to its position in its group. If that frees the group, its next turn is
-    /// behind position `behind`; 0: by the position of its first message.
+    /// Returns an in-flight message to its position in its group. If that frees the group, the group is ranked after
+    /// position `after`, or by its first message if `after` is 0.
     pub(super) fn give_back(&mut self, number: GroupNumber, position: u64, behind: u64) {
         let was_free = self.get(number).is_free();
         self.unindex(number);
@@ -284,8 +282,8 @@ impl Groups {
         self.index(number);
     }
 
-    /// Removes the message at `position`, which was in flight. Returns whether the group still exists. For `behind` see
-    /// `give_back`.
+    /// Removes the in-flight message at `position`. Returns whether the group still exists. For `after` see
+    /// `return_message`.
     pub(super) fn end_flight(&mut self, number: GroupNumber, position: u64, behind: u64) -> bool {
         let was_free = self.get(number).is_free();
         self.unindex(number);
@@ -294,7 +292,7 @@ impl Groups {
         self.index_or_remove(number)
     }
 
-    /// Gives a group that has just become free its place.
+    /// Assigns a rank to a group that has just become free.
     fn update_place(&mut self, number: GroupNumber, was_free: bool, behind: u64) {
         if !was_free && self.get(number).is_free() {
             self.get_mut(number).place = self.turns.next(behind);
@@ -333,21 +331,21 @@ impl Groups {
         removed
     }
 
-    /// Each group's name and waiting positions, by name; groups that have messages only in flight too.
+    /// Each group's name and waiting positions, in name order. Includes groups with only in-flight messages.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &VecDeque<u64>)> + '_ {
         self.by_name
             .iter()
             .map(|(name, number)| (&**name, &self.get(*number).waiting))
     }
 
-    /// By name, the places of the groups that have one.
+    /// The groups that have a non-default rank, in name order.
     pub(super) fn places(&self) -> impl Iterator<Item = (&str, Place)> + '_ {
         let places = self.by_name.iter();
         let places = places.map(|(name, number)| (&**name, self.get(*number).place));
         places.filter(|(_, place)| *place != Place::default())
     }
 
-    /// For restoring: sets the place of a group, which must be free. Returns whether there is such a group.
+    /// Restores a group's rank from a snapshot. Returns `false` unless the group exists and is free.
     pub(super) fn restore_place(&mut self, name: &str, place: Place) -> bool {
         let Some(number) = self.by_name.get(name).copied() else {
             return false;
@@ -358,17 +356,17 @@ impl Groups {
         self.get(number).is_free()
     }
 
-    /// The turn that was given last.
+    /// The last assigned rank sequence number.
     pub(super) fn last_turn(&self) -> u64 {
         self.turns.last
     }
 
-    /// For restoring: the turn that was given last.
+    /// Restores the last assigned rank sequence number from a snapshot.
     pub(super) fn restore_last_turn(&mut self, last: u64) {
         self.turns.last = last;
     }
 
-    /// For restoring: the message at `position` is of this group and in flight.
+    /// Restores an in-flight message of this group from a snapshot.
     pub(super) fn add_in_flight(&mut self, name: &str, position: u64) -> GroupNumber {
         let number = self.number_of(name);
         self.unindex(number);
@@ -411,7 +409,7 @@ impl Groups {
         number
     }
 
-    /// Before a group changes: takes it out of `free` and `order`, or out of `blocked`.
+    /// Removes a group from `free` and `order`, or from `blocked`. Call before changing the group.
     fn unindex(&mut self, number: GroupNumber) {
         let group = self.get(number);
         let (is_free, place) = (group.is_free(), group.place);
@@ -426,7 +424,7 @@ impl Groups {
         }
     }
 
-    /// After a group changed: puts it into `free` and `order`, or into `blocked`.
+    /// Inserts a group into `free` and `order`, or into `blocked`. Call after changing the group.
     fn index(&mut self, number: GroupNumber) {
         let group = self.get_mut(number);
         let is_free = group.is_free();

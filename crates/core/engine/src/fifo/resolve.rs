@@ -1,6 +1,6 @@
 //! Confirms and releases the claims of a FIFO queue (ADR 84).
 //!
-//! A repeated receive attempt returns the same claims to another request. Such a claim is released only when every one
+//! A retried receive attempt returns the same claims to another request. Such a claim is released only when every one
 //! of those requests has released it.
 
 use levada_types::Timestamp;
@@ -29,7 +29,7 @@ impl Repeats {
         };
     }
 
-    /// Subtracts one request. Returns `false` if that was the claim's last.
+    /// Subtracts one request. Returns `false` if no other request shares the claim.
     fn remove(&mut self, generation: u32) -> bool {
         let is_shared = self.generation == generation && self.count > 0;
         self.count -= u32::from(is_shared);

@@ -1,16 +1,16 @@
-//! A FIFO queue in a snapshot.
+//! Snapshot encoding of a FIFO queue.
 //!
 //! ```text
-//! 0x80  one row: where the delayed messages begin
+//! 0x80  one row: the first delayed position
 //! 0x81  runs of send times: first position, time
 //! 0x82  groups by name, each in entries of up to POSITIONS_PER_ENTRY: name, count, first waiting
 //!       position, distances to the next ones
 //! 0x83  messages in flight, by position
-//! 0x84  messages that were received and wait again, by position
+//! 0x84  messages that were received and are waiting again, by position
 //! 0x85  deduplication ids, by time
 //! 0x86  receive attempts, by key
-//! 0x87  places of groups that were served and are free again, by name
-//! 0x88  one row: the turn that was given last, if there ever was one
+//! 0x87  ranks of groups that were served and are free again, by name
+//! 0x88  one row: the last assigned rank sequence number, if any
 //! 0x89  replaces 0x85 if any id has a group tag: the tag, then the same fields (format 5)
 //! 0x8a  one row: the floor of the fences, if any (format 5)
 //! 0x8b  fences, by deduplication id (format 5)
@@ -18,7 +18,7 @@
 //! 0x8d  repeats of claims: position, generation, count (format 7)
 //! ```
 //!
-//! What is derived (heads of groups, timers, counts) is built while rows are read, in this order.
+//! Derived state (group heads, timers, counts) is rebuilt as the rows are read in this order.
 
 use std::collections::VecDeque;
 
@@ -42,11 +42,11 @@ const PART_TAGGED_DEDUPLICATION: u8 = 0x89;
 const PART_EXPLICIT: u8 = 0x8c;
 const PART_REPEATS: u8 = 0x8d;
 
-/// Positions in one entry of a group: an entry is never split over rows, and rows are bounded.
+/// Maximum number of positions in one group entry. An entry is never split across rows, and rows have a size limit.
 const POSITIONS_PER_ENTRY: usize = 1_000;
 
 impl FifoQueue {
-    /// Writes rows of parts 0x80-0xbf.
+    /// Writes the rows of sections 0x80-0xbf.
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         let mut head = Writer::default();
         head.u64(self.delay.visible_below());
@@ -114,7 +114,7 @@ impl FifoQueue {
         });
     }
 
-    /// Reads one row that `encode` wrote; rows come in order of part and suffix.
+    /// Reads one row that `encode` wrote. Rows arrive in order of section and suffix.
     pub(crate) fn load(&mut self, part: u8, value: &[u8]) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "FIFO queue");
         while !r.is_empty() {

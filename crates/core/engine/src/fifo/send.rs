@@ -1,4 +1,4 @@
-//! Deduplicates and stores the messages that are sent to one part of a FIFO queue.
+//! Deduplicates and stores the messages that are sent to one partition of a FIFO queue.
 
 use bytes::Bytes;
 use levada_types::Timestamp;
@@ -23,8 +23,8 @@ impl FifoQueue {
         if let Some(first) = first {
             return duplicate_of(first);
         }
-        // Gateways create ids of 16 bytes. Any other could not be returned for a duplicate, so the deduplication id is
-        // not stored.
+        // Gateways create 16-byte message IDs. An ID of another length could not be returned for a duplicate, so its
+        // deduplication ID is not stored.
         if let (Some(key), Ok(message_id)) = (key, message.message_id[..].try_into()) {
             let first = First {
                 position: context.log.next_position(),

@@ -178,13 +178,13 @@ fn one_group_is_exhausted_before_the_next() {
 }
 
 #[test]
-fn a_send_into_a_group_in_flight_waits() {
+fn send_to_group_with_in_flight_message_is_blocked() {
     let mut bench = Bench::new();
     bench.send("a");
     assert_eq!(bench.woken, 1);
     assert_eq!(bench.receive(10), [1]);
     bench.send("a");
-    assert_eq!(bench.woken, 0, "nobody could receive it");
+    assert_eq!(bench.woken, 0, "the group is blocked");
     assert!(!bench.view().claimable_now());
     assert_eq!(bench.delete(1, 1), DeleteResult::Deleted);
     assert_eq!(bench.woken, 1, "the group is free");
@@ -192,7 +192,7 @@ fn a_send_into_a_group_in_flight_waits() {
 }
 
 #[test]
-fn an_extension_in_the_middle_holds_back_what_comes_after() {
+fn extended_claim_blocks_later_messages_of_its_group() {
     let mut bench = Bench::new();
     for _ in 0..4 {
         bench.send("a");
@@ -218,7 +218,7 @@ fn an_extension_in_the_middle_holds_back_what_comes_after() {
 }
 
 #[test]
-fn the_first_of_a_batch_comes_back_alone() {
+fn returned_head_of_batch_is_redelivered_alone() {
     let mut bench = Bench::new();
     for group in ["a", "a", "a", "b"] {
         bench.send(group);
@@ -232,7 +232,7 @@ fn the_first_of_a_batch_comes_back_alone() {
 }
 
 #[test]
-fn visibility_zero_gives_the_message_back_to_its_place() {
+fn zero_visibility_returns_message_to_its_position() {
     let mut bench = Bench::new();
     for group in ["a", "a", "b"] {
         bench.send(group);
@@ -244,7 +244,7 @@ fn visibility_zero_gives_the_message_back_to_its_place() {
 }
 
 #[test]
-fn only_the_claim_that_holds_a_message_can_end_it() {
+fn stale_receipt_cannot_delete_or_change_a_message() {
     let mut bench = Bench::new();
     bench.send("a");
     bench.receive(1);
@@ -252,11 +252,7 @@ fn only_the_claim_that_holds_a_message_can_end_it() {
     assert_eq!(bench.delete(1, 1), DeleteResult::Expired, "visible again");
     assert_eq!(bench.change(1, 1, 5_000), VisibilityResult::NotInFlight);
     bench.receive(1);
-    assert_eq!(
-        bench.delete(1, 1),
-        DeleteResult::Expired,
-        "another holds it"
-    );
+    assert_eq!(bench.delete(1, 1), DeleteResult::Expired, "claimed again");
     assert_eq!(bench.change(1, 1, 5_000), VisibilityResult::NotInFlight);
     assert_eq!(bench.delete(1, 2), DeleteResult::Deleted);
     assert_eq!(
@@ -268,7 +264,7 @@ fn only_the_claim_that_holds_a_message_can_end_it() {
 }
 
 #[test]
-fn twelve_hours_count_from_the_receive() {
+fn twelve_hour_limit_counts_from_the_receive() {
     let mut bench = Bench::new();
     bench.send("a");
     bench.receive(1);
@@ -278,12 +274,12 @@ fn twelve_hours_count_from_the_receive() {
     assert_eq!(
         bench.partition.next_due(),
         Some(Timestamp::from_millis(301_000)),
-        "the table"
+        "deduplication expiry"
     );
 }
 
 #[test]
-fn a_duplicate_is_answered_with_the_first() {
+fn duplicate_send_returns_the_original_message() {
     let mut bench = Bench::new();
     let first = bench.send_as("a", [5; 16]);
     bench.receive(1);
@@ -307,7 +303,7 @@ fn a_duplicate_is_answered_with_the_first() {
 }
 
 #[test]
-fn the_scope_of_deduplication_can_be_the_group() {
+fn group_scope_deduplicates_per_group() {
     let mut bench = Bench::with(|config| config.deduplicate_by_group = true);
     bench.send_as("a", [5; 16]);
     assert!(!bench.send_as("b", [5; 16]).duplicate);
@@ -315,7 +311,7 @@ fn the_scope_of_deduplication_can_be_the_group() {
 }
 
 #[test]
-fn a_purge_takes_the_deduplication_ids_too() {
+fn purge_clears_deduplication_ids() {
     let mut bench = Bench::with(|config| config.delay_ms = 10_000);
     bench.send_as("a", [5; 16]);
     bench.tick(11_000);
@@ -330,7 +326,7 @@ fn a_purge_takes_the_deduplication_ids_too() {
 }
 
 #[test]
-fn an_attempt_is_repeated_with_the_same_receipts() {
+fn retried_attempt_returns_the_same_receipts() {
     let mut bench = Bench::new();
     for group in ["a", "a", "b"] {
         bench.send(group);
@@ -343,7 +339,7 @@ fn an_attempt_is_repeated_with_the_same_receipts() {
     assert_eq!(
         bench.counts(),
         (1, 2, 0),
-        "the visibility timeout began anew"
+        "the visibility timeout restarted"
     );
     assert_eq!(bench.claim(10, &attempt), first);
     bench.change(1, 1, 30_000);
@@ -356,7 +352,7 @@ fn an_attempt_is_repeated_with_the_same_receipts() {
 }
 
 #[test]
-fn an_attempt_ends_with_a_delete_or_a_timeout_or_five_minutes() {
+fn attempt_is_invalidated_by_delete_release_or_five_minutes() {
     let attempt = [8; 16];
     let mut bench = Bench::with(|config| config.visibility_timeout_ms = 43_200_000);
     bench.send("a");
@@ -399,7 +395,7 @@ fn a_delayed_head_blocks_its_group_only() {
 }
 
 #[test]
-fn a_new_delay_holds_back_what_is_there() {
+fn new_delay_applies_to_waiting_messages() {
     let mut bench = Bench::new();
     bench.send("a");
     bench.configure(2, |config| config.delay_ms = 60_000);
@@ -409,7 +405,7 @@ fn a_new_delay_holds_back_what_is_there() {
 }
 
 #[test]
-fn beyond_the_in_flight_limit_nothing_is_returned() {
+fn receive_at_in_flight_limit_returns_nothing() {
     let mut bench = Bench::with(|config| config.in_flight_max = 2);
     for group in ["a", "b", "c"] {
         bench.send(group);
@@ -417,7 +413,7 @@ fn beyond_the_in_flight_limit_nothing_is_returned() {
     assert_eq!(bench.receive(10), [1, 2]);
     assert_eq!(bench.receive(10), [0; 0]);
     bench.delete(1, 1);
-    assert_eq!(bench.woken, 1, "there is room for c");
+    assert_eq!(bench.woken, 1, "c fits within the limit");
     assert_eq!(bench.receive(10), [3]);
     bench.send("d");
     bench.send("b");
@@ -430,7 +426,7 @@ fn beyond_the_in_flight_limit_nothing_is_returned() {
 }
 
 #[test]
-fn a_dead_letter_makes_way_for_the_next() {
+fn dead_lettering_unblocks_the_next_message() {
     let redrive = proto::Redrive {
         receive_count_max: 1,
         target_queue: 8,
@@ -448,12 +444,12 @@ fn a_dead_letter_makes_way_for_the_next() {
     assert_eq!(bench.delete(1, 1), DeleteResult::Deleted);
     assert!(
         bench.partition.locate(QueueId(QUEUE), 1).is_some(),
-        "it is on its way"
+        "the outbox holds it"
     );
 }
 
 #[test]
-fn retention_takes_what_waits_and_what_is_in_flight() {
+fn retention_expires_waiting_and_in_flight_messages() {
     let mut bench = Bench::with(|config| {
         config.retention_ms = 60_000;
         config.visibility_timeout_ms = 600_000;
@@ -471,7 +467,7 @@ fn retention_takes_what_waits_and_what_is_in_flight() {
 }
 
 #[test]
-fn a_move_keeps_the_order_of_a_group() {
+fn move_preserves_group_order() {
     let mut bench = Bench::new();
     for group in ["a", "b", "a", "b"] {
         bench.send(group);
@@ -501,7 +497,7 @@ fn a_move_keeps_the_order_of_a_group() {
 }
 
 #[test]
-fn a_claimed_message_that_moves_makes_way_for_its_group() {
+fn moving_a_claimed_message_unblocks_its_group() {
     let mut bench = Bench::new();
     bench.send("a");
     bench.send("a");
@@ -531,7 +527,7 @@ fn a_claimed_message_that_moves_makes_way_for_its_group() {
 }
 
 #[test]
-fn what_waits_is_read_by_position_blocked_or_not() {
+fn waiting_lists_blocked_and_free_messages_by_position() {
     let mut bench = Bench::new();
     for group in ["a", "b", "a", "c", "b"] {
         bench.send(group);
@@ -547,7 +543,7 @@ fn what_waits_is_read_by_position_blocked_or_not() {
     assert!(waiting(&bench, 1, 0).is_empty());
     bench.change(1, 1, 0);
     assert_eq!(waiting(&bench, 0, 3), [(1, 1), (2, 0), (3, 0)]);
-    // A delay that is set now holds back what was sent a moment ago, too.
+    // A new delay also applies to messages that were just sent.
     bench.configure(2, |config| config.delay_ms = 5_000);
     assert!(waiting(&bench, 0, 9).is_empty());
     assert_eq!(bench.counts(), (0, 0, 5));

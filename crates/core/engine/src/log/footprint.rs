@@ -12,7 +12,7 @@ use crate::BlockRef;
 pub struct Footprint<'a>(pub(crate) &'a Log);
 
 impl<'a> Footprint<'a> {
-    /// The queue, shard or topic.
+    /// The ID of the queue, shard or topic.
     pub fn log(self) -> LogId {
         self.0.queue
     }

@@ -1,4 +1,4 @@
-//! The log by itself, without a queue's index.
+//! Tests of the log without a queue index.
 
 use super::*;
 
@@ -40,7 +40,7 @@ fn a_consumed_tail_is_never_sealed() {
 }
 
 #[test]
-fn one_old_message_is_sealed_away() {
+fn old_message_is_sealed_when_the_tail_span_limit_is_reached() {
     let (mut log, mut fx) = (Log::new(Q), Effects::default());
     append(&mut log, 1, 10, 0, &mut fx);
     for position in 2..=TAIL_SPAN_MAX as u64 {
@@ -67,7 +67,7 @@ fn whole_blocks_expire_and_a_straddling_one_is_left_to_the_queue() {
 }
 
 #[test]
-fn behind_a_block_is_the_next_one_that_is_left() {
+fn block_after_skips_dropped_blocks() {
     let (mut log, mut fx) = (with_blocks(3), Effects::default());
     let block = |first| BlockRef { queue: Q, first };
     assert_eq!(log.block_behind(1), Some(block(4)));
@@ -80,7 +80,7 @@ fn behind_a_block_is_the_next_one_that_is_left() {
 }
 
 #[test]
-fn what_is_held_outlives_retention_and_purge() {
+fn held_positions_survive_purge_until_released() {
     let (mut log, mut fx) = (with_blocks(2), Effects::default());
     append(&mut log, 2, 10, 3_000, &mut fx);
     log.hold(2);
@@ -99,7 +99,7 @@ fn what_is_held_outlives_retention_and_purge() {
 }
 
 #[test]
-fn a_second_expires_together_once_its_last_moment_has() {
+fn records_of_one_second_expire_together() {
     let (mut log, mut fx) = (Log::new(Q), Effects::default());
     append(&mut log, 2, 10, 5_100, &mut fx);
     append(&mut log, 1, 10, 5_999, &mut fx);
@@ -114,7 +114,7 @@ fn a_second_expires_together_once_its_last_moment_has() {
 }
 
 #[test]
-fn nonsense_in_a_tail_row_is_refused() {
+fn invalid_tail_row_is_rejected() {
     let mut log = Log::new(Q);
     let mut next = Writer::default();
     next.u64(10);

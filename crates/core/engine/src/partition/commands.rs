@@ -33,7 +33,7 @@ impl Partition {
                 .map(|()| done()),
             command::Kind::ConfigureQueue(c) => self.configure_queue(c.config, fx),
             command::Kind::DropQueue(c) => Ok(self.drop_queue(QueueId(c.queue), fx)),
-            // Time has advanced already.
+            // `apply` has already advanced the time.
             command::Kind::Tick(_) => Ok(done()),
             command::Kind::Deliver(c) => self.deliver(c, fx),
             command::Kind::Delivered(c) => Ok(self.delivered(&c, fx)),
@@ -63,7 +63,7 @@ impl Partition {
         .unwrap_or_else(outcome::Kind::Misconfigured)
     }
 
-    /// Switches to a later format. Each queue has a copy of the format, so that its commands need not look it up.
+    /// Switches to a later format. Each queue caches the format, so that its commands need no lookup.
     fn raise_format(&mut self, number: u32) -> outcome::Kind {
         if let Some(format) = Format::of(u64::from(number)).filter(|format| *format > self.format) {
             self.format = format;
@@ -100,7 +100,7 @@ impl Partition {
         }
     }
 
-    /// The answer to a command for a queue that the partition does not have.
+    /// The outcome of a command for a queue that the partition does not have.
     pub(super) fn misconfigured(&self, queue: u64) -> Misconfigured {
         let dropped = self.dropped.contains_key(&QueueId(queue));
         Misconfigured {
@@ -281,7 +281,7 @@ impl Partition {
                 // With a shorter retention, messages may expire now.
                 queue.advance(self.at, fx);
                 if !claimable && queue.view().claimable_now() {
-                    // A higher in-flight limit has room for a waiting receiver.
+                    // A higher in-flight limit may unblock a waiting receiver.
                     fx.add_wake(id, 1);
                 }
                 self.reschedule(id);
@@ -334,7 +334,7 @@ impl Partition {
         ))
     }
 
-    /// Drops a queue, shard, table or topic with everything that it holds, and its items in outboxes.
+    /// Drops a queue, shard, table or topic with all its data and outbox items.
     pub(super) fn drop_queue(&mut self, id: QueueId, fx: &mut Effects) -> outcome::Kind {
         if let Some(mut shard) = self.shards.remove(&id) {
             if let Some(due) = shard.due {
@@ -368,9 +368,8 @@ impl Partition {
         done()
     }
 
-    /// Applies those of a source's items that were not applied before. Items for a queue that was dropped here are
-    /// skipped. At an item for an unknown queue it stops: the items before it stay applied, and the source sends the
-    /// rest again.
+    /// Applies the items of a source partition that were not applied before. Skips items for a dropped queue. Stops at
+    /// an item for an unknown queue: earlier items stay applied, and the source resends the rest.
     fn deliver(&mut self, c: Deliver, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
         let source = PartitionId(c.source);
         for item in c.items {
@@ -412,8 +411,8 @@ impl Partition {
         done()
     }
 
-    /// Moves messages into outboxes: ready ones, or with a generation those of that claim. All others stay where they
-    /// are.
+    /// Moves messages into outboxes. Skips a message unless it is ready (generation 0) or claimed with the given
+    /// generation.
     fn move_out(&mut self, c: MoveOut, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {
         let source = QueueId(c.queue);
         let taken: Vec<_> = self.on_queue(c.queue, 0, |queue, at| {
@@ -427,7 +426,7 @@ impl Partition {
             }
             taken
         })?;
-        // A batch of moves is bounded by the size of an entry.
+        // The size of a log entry limits the count.
         let moved = taken.len() as u32;
         for m in taken {
             let to = PartitionId(m.to_partition);

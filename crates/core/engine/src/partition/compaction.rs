@@ -6,8 +6,8 @@ use crate::BlockRef;
 use crate::proto::Record;
 
 impl Partition {
-    /// The blocks of queues and blob stores that have a deleted record, and in which at most this share of the positions is
-    /// live. Each comes with its number of live records.
+    /// The blocks of queues and blob stores that have a deleted record and at most `live_percent_max` percent live
+    /// positions, each with its live count.
     pub fn sparse_blocks(&self, live_percent_max: u64) -> Vec<(BlockRef, u32)> {
         let queues = self.queues.values().map(|queue| &queue.log);
         queues
@@ -16,8 +16,8 @@ impl Partition {
             .collect()
     }
 
-    /// The positions of the live ones among a block's `records`. `None` if they do not account for the block's live count,
-    /// as while one of them is delayed.
+    /// The positions of the live records among a block's `records`. `None` if their number differs from the block's
+    /// live count, for example while one of them is delayed.
     pub fn live_positions(&self, block: BlockRef, records: &[Record]) -> Option<Vec<u64>> {
         let (log, live): (_, Vec<u64>) = if let Some(table) = self.tables.get(&block.queue) {
             let positions = records.iter().map(|record| record.position);

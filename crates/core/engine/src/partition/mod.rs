@@ -1,7 +1,8 @@
-//! A partition: its queues, shards, tables, topics, transfers and remembered outcomes; partition 0's catalog too.
+//! The state of a partition: queues, shards, tables, topics, transfers, cached outcomes and, in partition 0, the
+//! catalog.
 //!
-//! `apply` is deterministic and never fails: bad commands get an outcome that says so. The replica
-//! calls it for each committed entry, and the reads in `reads.rs` on the leader.
+//! `apply` is deterministic and never fails: an invalid command returns an error outcome. The replica calls it for each
+//! committed entry, and calls the methods in `reads.rs` on the leader.
 
 mod blobs;
 mod commands;
@@ -34,32 +35,31 @@ use crate::transfer::Transfers;
 use queue::Queue;
 pub use recovery::Inconsistency;
 
-/// For how long a partition remembers that a queue was dropped, so that a late configuration does not bring it back:
-/// longer than any such command can be delayed.
+/// How long a dropped queue's tombstone is retained, so that a late configure command cannot recreate the queue. It
+/// exceeds the longest delay of such a command.
 const DROPPED_REMEMBERED_MS: u64 = 24 * 3_600 * 1_000;
-/// Dropped queues remembered at most; beyond it the one dropped first is forgotten.
+/// Maximum number of tombstones of dropped queues. Beyond it, the oldest is evicted.
 const DROPPED_MAX: usize = 65_536;
 
-/// Everything that one partition holds.
+/// The replicated state of one partition.
 pub struct Partition {
     id: PartitionId,
-    /// The stamp of the last command; never runs back.
+    /// The timestamp of the last command. It never decreases.
     at: Timestamp,
     format: Format,
     queues: BTreeMap<QueueId, Queue>,
     /// The first position of the next implicit queue; 0 until one has been removed.
     implicit_start: u64,
-    /// Shards of streams; no queue has the number of one.
+    /// Stream shards. Queues, shards, tables and topics share one ID space.
     shards: BTreeMap<LogId, Shard>,
-    /// Tables; no queue or shard has the number of one.
+    /// Tables and blob stores.
     tables: BTreeMap<QueueId, Table>,
-    /// Parts of topics; nothing else has the number of one.
+    /// Topic partitions.
     topics: BTreeMap<LogId, Topic>,
     transactions: Transactions,
-    /// Queues on streams, by number: the shards here that they read. `Shard::queues` mirrors it.
+    /// For each stream queue, the local shards that it reads. Mirrors `Shard::queues`.
     stream_queues: BTreeMap<u64, BTreeSet<LogId>>,
-    /// Logs by the time at which `advance` has something to do for them; `due` of each queue, shard and topic mirrors
-    /// it.
+    /// Logs by the time at which `advance` next has work for them. Mirrors `due` of each queue, shard and topic.
     due: BTreeSet<(Timestamp, LogId)>,
     dropped: BTreeMap<QueueId, Timestamp>,
     /// `dropped` by time.
@@ -95,9 +95,9 @@ impl Partition {
         }
     }
 
-    /// Applies one entry of the log at `at` (or at the last stamp, if that is later): first ends the claims, delays and
-    /// retentions that are due, then applies each command in order. Returns one outcome for each command; none if the
-    /// proposal's lane has said before that it has them.
+    /// Applies one log entry at `at`, or at the previous timestamp if that is later. First ends the claims, delays and
+    /// retentions that are due, then applies each command in order. Returns one outcome per command, or none if the
+    /// proposer has already acknowledged them.
     pub fn apply(
         &mut self,
         at: Timestamp,
@@ -136,7 +136,7 @@ impl Partition {
         outcomes
     }
 
-    /// Puts the records that are still in memory back into a remembered receive.
+    /// Adds the records that are still in memory to a cached receive outcome.
     fn reattach(&self, command: Option<&command::Kind>, outcome: &mut Outcome) {
         let Some(command::Kind::Receive(receive)) = command else {
             return;
@@ -153,8 +153,8 @@ impl Partition {
         }
     }
 
-    /// Ends what is due by now: claims, delays and retentions, and what is remembered of proposals, transactions and
-    /// dropped queues.
+    /// Ends the claims, delays and retentions that are due, and evicts expired proposers, transaction tokens and
+    /// tombstones.
     fn advance(&mut self, effects: &mut Effects) {
         self.remembered.advance(self.at);
         self.transactions.advance(self.at);
@@ -169,7 +169,7 @@ impl Partition {
         if self.due.first().is_none_or(|(at, _)| *at > self.at) {
             return;
         }
-        // Each log is advanced once, even if it is due again at once.
+        // Each log is advanced only once, even if it is immediately due again.
         let due: Vec<LogId> = self
             .due
             .iter()
@@ -189,7 +189,7 @@ impl Partition {
         }
     }
 
-    /// Brings `due` up to date after a log changed, or removes an implicit queue that has become empty.
+    /// Updates `due` after a log changed, or removes an implicit queue that has become empty.
     fn reschedule(&mut self, log: LogId) {
         self.remove_if_idle(log);
         let (after, before) = if let Some(queue) = self.queues.get_mut(&log) {

@@ -1,4 +1,4 @@
-//! One queue's part in the partition: configuration, log, and the index of its kind.
+//! A queue partition: its configuration, its log, and a standard or FIFO index.
 
 use levada_types::{QueueId, Timestamp};
 
@@ -22,7 +22,7 @@ pub(super) enum Index {
     Fifo(Box<FifoQueue>),
 }
 
-/// A queue's part in a partition.
+/// The share of a queue that is stored in this partition.
 pub(super) struct Queue {
     pub(super) config: QueueConfig,
     /// A copy of the partition's format.
@@ -33,7 +33,7 @@ pub(super) struct Queue {
     pub(super) due: Option<Timestamp>,
 }
 
-/// Calls the same method of whichever index there is.
+/// Dispatches a method call to the standard or FIFO index.
 macro_rules! index {
     ($index:expr, $method:ident($($arg:expr),*)) => {
         match $index {
@@ -44,7 +44,7 @@ macro_rules! index {
 }
 pub(super) use index;
 
-/// Runs a method of the index with a `CommandContext` made of the queue's other fields.
+/// Calls a method of the index with a `CommandContext` built from the queue's other fields.
 macro_rules! with_context {
     ($self:ident, $at:expr, $effects:expr, $method:ident($($arg:expr),*)) => {{
         let queue = QueueId($self.config.queue);
@@ -98,8 +98,8 @@ impl Queue {
         with_context!(self, at, fx, deliver(record));
     }
 
-    /// Adds a message that a topic published, as if it had been sent. A FIFO queue does not check it for duplicates:
-    /// the topic did, within its own five minutes, and the shipment may have taken any time.
+    /// Adds a published message as if it had been sent. A FIFO queue does not deduplicate it: the topic already did, in
+    /// its own five-minute window, and the transfer may have taken arbitrarily long.
     pub(super) fn take_published(&mut self, at: Timestamp, fx: &mut Effects, mut record: Record) {
         fx.arrivals.extend(record.arrive(
             self.log.queue(),

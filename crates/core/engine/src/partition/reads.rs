@@ -1,4 +1,4 @@
-//! What can be asked of a partition without changing it; cheap, for its leader.
+//! Cheap read-only queries of a partition, served by its leader.
 
 use std::collections::BTreeMap;
 
@@ -13,27 +13,27 @@ use crate::transfer::OutboxItem;
 use crate::view::{Location, LogSlice, QueueView, Selection, ShardView, Waiting};
 
 impl Partition {
-    /// Which partition this is.
+    /// The partition's ID.
     pub fn id(&self) -> PartitionId {
         self.id
     }
 
-    /// The stamp of what was applied last.
+    /// The timestamp of the last applied entry.
     pub fn last_applied_at(&self) -> Timestamp {
         self.at
     }
 
-    /// By which format it applies commands and writes its rows.
+    /// The partition's current format number.
     pub fn format(&self) -> u32 {
         self.format.number()
     }
 
-    /// A queue's part in this partition; `None` if it has none.
+    /// The state of a queue in this partition; `None` if the queue is not stored here.
     pub fn queue(&self, queue: QueueId) -> Option<QueueView> {
         self.queues.get(&queue).map(|q| q.view())
     }
 
-    /// Like `queue`, and also finds a queue on a stream, its dead letters, or an empty implicit queue.
+    /// Like `queue`, but also finds a stream queue, its dead-letter queue, or an empty implicit queue.
     pub fn claims_of(&self, queue: QueueId) -> Option<QueueView> {
         let on_stream = self.stream_queue(queue.0);
         let view = on_stream.map(|found| self.view_stream_queue(found));
@@ -41,34 +41,34 @@ impl Partition {
             .or_else(|| Some(self.new_implicit(queue)?.view()))
     }
 
-    /// Whether the partition had this queue and was told to drop it, within the last day.
+    /// Whether the partition dropped this queue within the last day.
     pub fn was_dropped(&self, queue: QueueId) -> bool {
         self.dropped.contains_key(&queue)
     }
 
-    /// A shard's log; `None` if it is not here.
+    /// The state of a shard; `None` if it is not in this partition.
     pub fn shard(&self, log: LogId) -> Option<ShardView> {
         self.shards.get(&log).map(|shard| shard.view())
     }
 
-    /// Every shard that is here, in order.
+    /// The IDs of all shards in this partition, in order.
     pub fn shards(&self) -> impl Iterator<Item = LogId> + '_ {
         self.shards.keys().copied()
     }
 
-    /// For each queue on a stream and each shard here that it reads: the queue's number, and how many of the shard's
-    /// records expired before the queue acknowledged them.
+    /// For each stream queue and each local shard that it reads: the queue's ID, and the number of the shard's records
+    /// that expired before the queue acknowledged them.
     pub fn expired_in_stream_queues(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
         let queues = self.shards.values().flat_map(|shard| &shard.queues);
         queues.map(|(number, queue)| (QueueId(*number), queue.expired()))
     }
 
-    /// The archive of a topic, viewed as a shard's log; `None` if the topic has no part here.
+    /// The archive of a topic, viewed as a shard's log; `None` if the topic is not stored here.
     pub fn archive(&self, topic: LogId) -> Option<ShardView> {
         self.topics.get(&topic).map(|topic| topic.view())
     }
 
-    /// A shard's log, or a topic's archive: what is read by position.
+    /// A log that can be read by position: a shard or a topic's archive.
     pub fn readable(&self, log: LogId) -> Option<ShardView> {
         self.shard(log).or_else(|| self.archive(log))
     }
@@ -85,8 +85,8 @@ impl Partition {
             .or_else(|| Some(&self.tables.get(&log)?.blobs.log))
     }
 
-    /// Records of a shard or an archive from `position` on, which must not be before its horizon: those in memory, at
-    /// most `max` and at most `bytes_max` bytes unless the first alone has more; or their block or object.
+    /// Records of a shard or an archive from `position` on, which must not be before its horizon. Returns their block
+    /// or object, or up to `max` in-memory records of at most `bytes_max` bytes, unless the first alone is larger.
     pub fn shard_slice(
         &self,
         log: LogId,
@@ -101,7 +101,7 @@ impl Partition {
         Some(self.log_to_read(log)?.slice(position, max, bytes_max))
     }
 
-    /// The block behind this one in its queue, shard or archive.
+    /// The block after this one in its queue, shard or archive.
     pub fn block_behind(&self, block: BlockRef) -> Option<BlockRef> {
         self.any_log(block.queue)?.block_behind(block.first)
     }
@@ -112,18 +112,18 @@ impl Partition {
         Some(self.log_to_read(log)?.first_since(at))
     }
 
-    /// Every queue that has a part here, in order.
+    /// The IDs of all queues in this partition, in order.
     pub fn queues(&self) -> impl Iterator<Item = QueueId> + '_ {
         self.queues.keys().copied()
     }
 
-    /// The next time at which something changes without a command: a claim, a delay or a retention ends. Any proposal
-    /// applied at that time, such as a `Tick`, brings the change about. It may turn out that nothing visible changed.
+    /// The next time at which a claim, a delay or a retention ends. Any proposal applied at that time, such as a
+    /// `Tick`, triggers the change. The change may have no visible effect.
     pub fn next_due(&self) -> Option<Timestamp> {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Where a message's payload is; `None` if it is certainly gone, or in a [`Self::tiered_object`].
+    /// The location of a message's payload; `None` if it is known to be deleted, or is in a [`Self::tiered_object`].
     pub fn locate(&self, queue: QueueId, position: u64) -> Option<Location> {
         self.any_log(queue)?.locate(position)
     }
@@ -135,9 +135,9 @@ impl Partition {
             .map_or_else(Vec::new, |q| q.peek_ready(max))
     }
 
-    /// Up to `max` messages of a queue that wait, from a position on, the lowest position first, which is about the
-    /// order of sending and not that of service. None if the queue has no part here. Reads the index only; see
-    /// `locate`.
+    /// Up to `max` waiting messages of a queue, starting at `from`. They are in position order, which approximates send
+    /// order and not delivery order. Empty if the queue is not stored here. Reads only the index; see `locate` for
+    /// payloads.
     pub fn waiting(&self, queue: QueueId, from: u64, max: usize) -> Vec<Waiting> {
         self.queues
             .get(&queue)
@@ -165,7 +165,7 @@ impl Partition {
         }
     }
 
-    /// Every sealed block that holds something live, in order.
+    /// Every sealed block with a live record, in order.
     pub fn blocks(&self) -> Vec<BlockRef> {
         let mut blocks: Vec<BlockRef> = self
             .queues
@@ -180,32 +180,32 @@ impl Partition {
         blocks
     }
 
-    /// Partitions for which something waits in an outbox.
+    /// The destination partitions that have pending outbox items.
     pub fn outbox_destinations(&self) -> Vec<PartitionId> {
         self.transfers.destinations()
     }
 
-    /// The first `max` items for a partition, by number.
+    /// The first `max` outbox items for a partition, in order.
     pub fn outbox(&self, to: PartitionId, max: usize) -> Vec<OutboxItem> {
         self.transfers.items(to, 0, max)
     }
 
-    /// The first `max` items for a partition whose numbers are above `after`.
+    /// The first `max` outbox items for a partition whose numbers are above `after`.
     pub fn outbox_after(&self, to: PartitionId, after: u64, max: usize) -> Vec<OutboxItem> {
         self.transfers.items(to, after, max)
     }
 
-    /// How many items wait, for all partitions together.
+    /// The number of pending outbox items for all partitions.
     pub fn outbox_waiting(&self) -> usize {
         self.transfers.waiting()
     }
 
-    /// How many items wait for a partition.
+    /// The number of pending outbox items for one partition.
     pub fn outbox_len(&self, to: PartitionId) -> usize {
         self.transfers.len(to)
     }
 
-    /// By destination: the number through which items have left the outbox for good.
+    /// By destination: the number up to which all items have left the outbox.
     pub fn outbox_acknowledged(&self) -> BTreeMap<PartitionId, u64> {
         self.transfers.acknowledged().collect()
     }

@@ -21,14 +21,14 @@ pub enum Inconsistency {
     TransfersLost {
         /// The other partition.
         source: PartitionId,
-        /// An upper bound of their number.
+        /// An upper bound of the number of messages.
         count: u64,
     },
-    /// This partition has messages that the source does not remember sending, and may send again.
+    /// This partition has messages that the source has no record of sending, and may send again.
     TransfersRepeated {
         /// The other partition.
         source: PartitionId,
-        /// An upper bound of their number.
+        /// An upper bound of the number of messages.
         count: u64,
     },
     /// A resource is newer than the catalog. Its name and account are unknown, so it was dropped.
@@ -231,8 +231,8 @@ impl Partition {
     }
 }
 
-/// Lowers each destination's mark to the last number that its source has assigned. Otherwise the destination would
-/// discard the source's next transfers as duplicates.
+/// Lowers each destination's high-water mark to the last number that its source has assigned. Otherwise the destination
+/// would discard the source's next transfers as duplicates.
 fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsistency)> {
     let mut sent = BTreeMap::new();
     for source in partitions.iter() {
@@ -243,7 +243,7 @@ fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsiste
             );
         }
     }
-    // A partition that was lost entirely is reported as such.
+    // A partition that was lost entirely is reported separately.
     let sources: Vec<_> = partitions
         .iter()
         .map(|p| (p.id, p.at == Timestamp::ZERO))

@@ -1,4 +1,4 @@
-//! A partition as the rows of a snapshot, and back.
+//! Encodes a partition as snapshot rows, and restores it.
 
 use bytes::Bytes;
 use levada_types::{LogId, PartitionId, QueueId};
@@ -24,8 +24,8 @@ use crate::topic::{self, Topic};
 const PART_CONFIG: u8 = 0x00;
 
 impl Partition {
-    /// The whole state as rows in order of key: the same bytes on every replica that has applied
-    /// the same entries. Payloads in sealed blocks are not among them, see [`Self::blocks`].
+    /// The whole state as rows in key order. The bytes are identical on every replica that has applied the same
+    /// entries. Payloads in sealed blocks are not included; see [`Self::blocks`].
     pub fn snapshot(&self) -> Vec<(Bytes, Bytes)> {
         let mut rows = Rows::new(self.format);
         let mut header = Writer::default();
@@ -66,7 +66,7 @@ impl Partition {
         rows.finish()
     }
 
-    /// A partition from the rows of [`Self::snapshot`], in order of key.
+    /// Restores a partition from the rows of [`Self::snapshot`], in key order.
     ///
     /// # Errors
     /// When the rows are not a snapshot of partition `id` that this version reads.
@@ -215,7 +215,7 @@ impl Partition {
         topic.load(part, suffix, value)
     }
 
-    /// Rebuilds what is derived from the rows.
+    /// Rebuilds the derived state after the last row.
     fn finish_load(&mut self) -> Result<(), RestoreError> {
         for (from, position) in self.transfers.sources() {
             let log = match self.queues.get_mut(&from) {

@@ -1,5 +1,5 @@
-//! Applies commands on queues on streams. A queue has a part in each shard that it reads; those in this partition are
-//! found here.
+//! Applies commands to stream queues. A stream queue has state in each shard that it reads, and this module dispatches
+//! to the shards in this partition.
 
 use levada_types::{LogId, QueueId};
 
@@ -13,7 +13,7 @@ use crate::shard::Shard;
 use crate::shard::queue::{ShardQueue, Side};
 use crate::view::{Counts, QueueView};
 
-/// A queue on a stream, or its dead letters.
+/// A stream queue, or its dead-letter queue.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StreamQueue {
     number: u64,
@@ -21,7 +21,7 @@ pub(super) struct StreamQueue {
 }
 
 impl Partition {
-    /// The queue on a stream that has this number, or whose dead letters have it, if a shard here has the queue.
+    /// The stream queue or dead-letter queue with this ID, if a shard in this partition has it.
     pub(super) fn stream_queue(&self, id: u64) -> Option<StreamQueue> {
         let has = |number| self.stream_queues.contains_key(&number);
         let live = has(id).then_some(StreamQueue {
@@ -43,7 +43,7 @@ impl Partition {
         })
     }
 
-    /// The queue's parts in this partition, added up.
+    /// The queue's state, summed over the shards in this partition.
     pub(super) fn view_stream_queue(&self, queue: StreamQueue) -> QueueView {
         let mut counts = Counts::default();
         let mut config_version = u64::MAX;
@@ -59,14 +59,14 @@ impl Partition {
             counts,
             oldest_ready_at: None,
             taken: 0,
-            // The in-flight limit is one for each shard; a receive reports it.
+            // The in-flight limit applies per shard, and a receive reports it.
             in_flight_full: false,
             claimable: counts.ready > 0,
         }
     }
 
-    /// Claims from one shard after the other. The time of the command chooses the first, so that no shard starves the
-    /// others.
+    /// Claims from each shard in sequence. The command's timestamp selects the first shard, so that no shard starves
+    /// the others.
     pub(super) fn receive_from_stream(
         &mut self,
         queue: StreamQueue,
@@ -222,7 +222,7 @@ impl Partition {
         logs.into_iter().flatten().copied().collect()
     }
 
-    /// Brings `stream_queues` up to date after a shard came, changed or went.
+    /// Updates `stream_queues` after a shard was created, changed or dropped.
     pub(super) fn note_queues(&mut self, log: LogId) {
         let shard = self.shards.get(&log);
         let has = |number: &u64| shard.is_some_and(|shard| shard.queues.contains_key(number));

@@ -122,7 +122,7 @@ impl Partition {
         Ok(answer(results, TokenResult::New))
     }
 
-    /// A table of at least that version.
+    /// The table, if its configuration has at least this version.
     fn table_of(&self, table: u64, version: u64) -> Result<&Table, Misconfigured> {
         match self.tables.get(&QueueId(table)) {
             Some(found) if found.config.version >= version => Ok(found),
@@ -135,17 +135,17 @@ impl Partition {
         }
     }
 
-    /// The version of a table's configuration; none if it is not here.
+    /// The version of a table's configuration; `None` if the table is not in this partition.
     pub fn table_version(&self, table: QueueId) -> Option<u64> {
         Some(self.tables.get(&table)?.config.version)
     }
 
-    /// Every table that is here, in order.
+    /// The IDs of all tables in this partition, in order.
     pub fn tables(&self) -> impl Iterator<Item = QueueId> + '_ {
         self.tables.keys().copied()
     }
 
-    /// What a table holds.
+    /// The item count and size of a table.
     pub fn table_size(&self, table: QueueId) -> TableSizeReply {
         let table = self.tables.get(&table);
         TableSizeReply {

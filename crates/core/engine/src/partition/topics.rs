@@ -1,4 +1,4 @@
-//! A partition's parts of topics: commands, and reads on its leader.
+//! The topics of a partition: commands that change them, and reads on its leader.
 
 use std::collections::btree_map::Entry;
 
@@ -139,7 +139,7 @@ impl Partition {
         Ok(outcome::Kind::Replay(topic.replay(c, out)))
     }
 
-    /// Whether the number belongs to something of another kind, such as an implicit queue.
+    /// Whether the ID belongs to a resource of a kind other than `than`, or to an implicit queue.
     pub(super) fn is_another_kind(&self, id: QueueId, than: Kind) -> bool {
         id.subscription().is_some()
             || (than != Kind::Queue && self.queues.contains_key(&id))
@@ -148,23 +148,23 @@ impl Partition {
             || (than != Kind::Topic && self.topics.contains_key(&id))
     }
 
-    /// The version of a topic that its part here has seen; none if it is not here.
+    /// The version of a topic's configuration; `None` if the topic is not in this partition.
     pub fn topic_version(&self, topic: QueueId) -> Option<u64> {
         Some(self.topics.get(&topic)?.config.version)
     }
 
-    /// Every topic that has a part here, in order.
+    /// The IDs of all topics in this partition, in order.
     pub fn topics(&self) -> impl Iterator<Item = QueueId> + '_ {
         self.topics.keys().copied()
     }
 
-    /// How far the latest replay for a subscription has come; none if there never was one, or it is forgotten.
+    /// The progress of a subscription's latest replay; `None` if there was none, or it was removed.
     pub fn replay_of(&self, topic: QueueId, subscription: u64) -> Option<ReplayOutcome> {
         self.topics.get(&topic)?.replay_of(subscription)
     }
 }
 
-/// What a number can belong to.
+/// The kinds of resources that an ID can refer to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Queue,

@@ -1,12 +1,12 @@
-//! A queue on a stream, in one shard: claims on positions of the shard's log, which has other readers too.
+//! The state of a stream queue in one shard: claims on positions of the shard's log, which also has other readers.
 //!
-//! As in a standard queue, records that were never received are ranges of positions; a record has an entry of its own
-//! while it is claimed, after its claim ended, and as a dead letter. Acknowledging removes a record from the queue and
-//! not from the log, which keeps it until it expires. Expired records leave the queue too.
+//! As in a standard queue, unreceived records are stored as ranges of positions. A record has its own entry while it is
+//! claimed, after its claim has ended, and as a dead letter. Acknowledging removes a record from the queue, but the log
+//! retains it until it expires. Expired records also leave the queue.
 //!
-//! A record becomes a dead letter when its last claim ends, and not at the next receive: a reader of dead letters finds
-//! it without anybody receiving from the queue. Any handle that was given since the record was last restored
-//! acknowledges it; only the handle of the current claim can change when that claim ends.
+//! A record becomes a dead letter when its last claim ends, not at the next receive, so dead letters appear even if the
+//! queue has no receivers. Any receipt handle issued since the record was last restored acknowledges it. Only the
+//! handle of the current claim can change the visibility timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 use crate::standard::Ranges;
 use crate::view::Counts;
 
-/// Parts of a shard's rows in a snapshot, each entry of which begins with its queue's number.
+/// Sections of a shard's rows in a snapshot. Each entry starts with its queue's ID.
 pub(crate) const PART_EXPIRED: u8 = 0xc0;
 /// Ranges never received: first, end.
 const PART_UNTOUCHED: u8 = 0xc1;
@@ -33,17 +33,17 @@ const PART_RETURNED: u8 = 0xc2;
 /// Claims: side, position, visible at, receive history.
 const PART_CLAIMS: u8 = 0xc3;
 
-/// Which of a queue's records a command is for.
+/// Whether a command addresses the queue or its dead-letter queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// Those to be processed.
+    /// Records that await processing.
     Live,
-    /// Those that were received too often.
+    /// Records that reached the receive limit.
     Dead,
 }
 
 impl Side {
-    /// The number that receivers use for this side of the queue.
+    /// The queue ID that receivers use for this side.
     pub(crate) fn id(self, queue: u64) -> QueueId {
         QueueId(match self {
             Self::Live => queue,
@@ -52,13 +52,13 @@ impl Side {
     }
 }
 
-/// How often a record was received, and when first.
+/// The receive count and first receive time of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ReceiveHistory {
-    /// Receives in all: the generation of the latest receipt.
+    /// The total number of receives, which is the generation of the latest receipt.
     generation: u32,
-    /// The generation at which the record was last restored: receives up to it do not count, and receipts up to it are
-    /// void.
+    /// The generation at which the record was last restored. Receives up to it do not count, and their receipts are
+    /// invalid.
     restored_generation: u32,
     first_received_at: Timestamp,
 }
@@ -80,7 +80,7 @@ impl ReceiveHistory {
         self.generation.saturating_sub(self.restored_generation)
     }
 
-    /// Whether the queue gave the receipt since the record was last restored.
+    /// Whether the receipt was issued since the record was last restored.
     fn accepts(self, receipt: &ReceiptRef) -> bool {
         self.restored_generation < receipt.generation && receipt.generation <= self.generation
     }
@@ -92,7 +92,7 @@ struct ClaimState {
     history: ReceiveHistory,
 }
 
-/// The records of one side. A position is in one of `untouched`, `returned` and `claims`, or not in this side.
+/// The records of one side. Each position is in at most one of `unreceived`, `returned` and `claims`.
 #[derive(Default)]
 struct Records {
     /// Never received. Always empty for dead letters.
@@ -118,7 +118,7 @@ impl Records {
         self.history(position).is_some() || self.untouched.contains(position)
     }
 
-    /// Forgets a record that was received.
+    /// Removes a claimed or returned record.
     fn forget(&mut self, position: u64) {
         if let Some(claim) = self.claims.remove(&position) {
             self.timers.remove(&(claim.visible_at, position));
@@ -140,7 +140,7 @@ impl Records {
         self.untouched.len().saturating_add(returned)
     }
 
-    /// Removes everything up to a position; returns how many records that were.
+    /// Removes all records up to `through`, and returns their number.
     fn expire_through(&mut self, through: u64) -> u64 {
         let mut gone = Vec::new();
         self.untouched.remove_through(through, &mut gone);
@@ -159,7 +159,7 @@ impl Records {
     }
 }
 
-/// One claim that a receive made.
+/// A claim created by a receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QueueClaim {
     pub(crate) position: u64,
@@ -169,7 +169,7 @@ pub(crate) struct QueueClaim {
     pub(crate) hold: Option<Hold>,
 }
 
-/// A queue's part in one shard.
+/// The state of a stream queue in one shard.
 pub(crate) struct ShardQueue {
     pub(crate) config: ShardQueueConfig,
     live: Records,
@@ -215,8 +215,8 @@ impl ShardQueue {
         }
     }
 
-    /// Applies newer settings. Waiting records that reach a lower receive limit become dead letters at once; dead
-    /// letters stay what they are.
+    /// Applies newer settings. Waiting records that reach a lowered receive limit become dead letters immediately.
+    /// Existing dead letters are unaffected.
     pub(crate) fn configure(&mut self, config: ShardQueueConfig, effects: &mut Effects) {
         self.config = config;
         let returned = self.live.returned.iter();
@@ -234,7 +234,7 @@ impl ShardQueue {
         max > 0 && history.receive_count() >= max
     }
 
-    /// Returns a record whose claim has ended to its side, or to the dead letters if it was received too often.
+    /// Returns a record whose claim has ended to its side, or dead-letters it if it is at the receive limit.
     fn return_record(
         &mut self,
         side: Side,
@@ -251,8 +251,8 @@ impl ShardQueue {
         effects.add_wake(to.id(self.config.queue), 1);
     }
 
-    /// Claims up to `receive.messages_max` records: those that returned from a claim first, then by position. `None`:
-    /// too many are in flight.
+    /// Claims up to `receive.messages_max` records: returned ones first, then by position. `None` at the in-flight
+    /// limit.
     pub(crate) fn receive(
         &mut self,
         (at, format): (Timestamp, Format),
@@ -291,7 +291,7 @@ impl ShardQueue {
             if visible_at > at {
                 records.claim(position, visible_at, history);
             } else {
-                // A timeout of 0: the record is visible again, but not to this same receive.
+                // With a timeout of 0, the record becomes visible again, but not to this same receive.
                 at_once.push((position, history));
             }
         }
@@ -301,8 +301,8 @@ impl ShardQueue {
         Some(claimed)
     }
 
-    /// Removes a record from the queue. `is_there` says whether the log has it: then acknowledging it again succeeds
-    /// too.
+    /// Removes a record from the queue. If the record still `exists` in the log, a repeated acknowledgement also
+    /// succeeds.
     pub(crate) fn acknowledge(
         &mut self,
         side: Side,
@@ -322,7 +322,7 @@ impl ShardQueue {
         }
     }
 
-    /// Moves the end of a claim; 0 ends it now.
+    /// Changes a claim's visibility timeout. A timeout of 0 ends the claim.
     pub(crate) fn change_visibility(
         &mut self,
         at: Timestamp,
@@ -353,8 +353,7 @@ impl ShardQueue {
         VisibilityResult::Changed
     }
 
-    /// Returns a dead letter to the queue with a receive count of 0. Restoring it again with the same receipt succeeds
-    /// too.
+    /// Returns a dead letter to the queue with a receive count of 0. Idempotent for the same receipt.
     pub(crate) fn restore(&mut self, receipt: &ReceiptRef, effects: &mut Effects) -> DeleteResult {
         let position = receipt.position;
         let dead = self.dead.history(position);
@@ -431,7 +430,7 @@ impl ShardQueue {
         }
     }
 
-    /// Ends claims up to `at`, and forgets what is before the log's horizon.
+    /// Ends the claims that are due by `at`, and removes the records before the log's horizon.
     pub(crate) fn advance(&mut self, at: Timestamp, horizon: u64, effects: &mut Effects) {
         let through = horizon.saturating_sub(1);
         let expired = self.live.expire_through(through) + self.dead.expire_through(through);

@@ -1,4 +1,4 @@
-//! Delayed messages, as runs of neighbours that are due together.
+//! Delayed messages, stored as runs of consecutive positions with the same due time.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use levada_types::Timestamp;
 
 use super::tenants::TenantId;
 
-/// Neighbours of one tenant that are due together: positions `[first, end)`.
+/// Consecutive positions `[first, end)` of one tenant with the same due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DelayedRun {
     pub(super) first: u64,
@@ -17,7 +17,7 @@ pub(super) struct DelayedRun {
 /// All delayed messages of a queue.
 #[derive(Default)]
 pub(super) struct Delayed {
-    /// By the time at which they are due, and their first position.
+    /// By due time and first position.
     runs: BTreeMap<(Timestamp, u64), DelayedRun>,
     len: u64,
 }
@@ -33,7 +33,7 @@ impl Delayed {
         self.insert(due, new);
     }
 
-    /// Adds a run, or extends the one before it if both are due together.
+    /// Adds a run, or merges it into the preceding run if they are adjacent and due together.
     pub(super) fn insert(&mut self, due: Timestamp, run: DelayedRun) {
         self.len = self.len.saturating_add(run.end - run.first);
         let mut before = self.runs.range_mut((due, 0)..(due, run.first));
@@ -57,8 +57,8 @@ impl Delayed {
         self.runs.keys().next().map(|(due, _)| *due)
     }
 
-    /// Removes every message up to `through`. Reads all runs; this is rare, as it needs a retention that is shorter
-    /// than a delay.
+    /// Removes every message up to `through`. Scans all runs, but is rarely needed: only when the retention period is
+    /// shorter than a delay.
     pub(super) fn remove_through(&mut self, through: u64) -> Vec<DelayedRun> {
         let touched: Vec<_> = self
             .runs

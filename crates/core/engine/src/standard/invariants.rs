@@ -1,4 +1,5 @@
-//! Random commands, after each of which the indexes and counts must agree with the state that they are derived from.
+//! Applies random commands, and checks after each that the indexes and counts match the state that they are derived
+//! from.
 
 use proptest::prelude::*;
 
@@ -134,8 +135,7 @@ impl Rig {
     }
 }
 
-/// Every live position of the log is in exactly one state, or held; and the indexes are what they would be if they were
-/// built anew.
+/// Checks that every live position is held or in exactly one state, and that the indexes match freshly rebuilt ones.
 fn check(queue: &StandardQueue, log: &Log) {
     let counts = queue.counts();
     let known = counts.ready + counts.in_flight + counts.delayed;
@@ -169,7 +169,7 @@ fn check_tenants(tenants: &TenantQueues) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
     #[test]
-    fn what_is_derived_agrees(
+    fn indexes_and_counts_match_the_primary_state(
         steps in proptest::collection::vec(step(), 1..60),
         restoring in any::<bool>(),
     ) {

@@ -1,8 +1,8 @@
-//! The send times of messages that were sent before they came to this queue (dead letters): their retention counts from
-//! then.
+//! The original send times of dead letters. Their retention period counts from that time, not from their arrival in
+//! this queue.
 //!
-//! Kept as runs of neighbours of one tenant that were sent in the same second. A run may contain positions that are
-//! gone; it is removed when it expires, or when neither it nor anything before it has a live position.
+//! The times are stored as runs of consecutive positions with the same tenant and send second. A run may include
+//! deleted positions. It is removed when it expires, or when no position up to its end is live.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use levada_types::Timestamp;
 use super::tenants::TenantId;
 use crate::log::expiry;
 
-/// Neighbours `[first, end)` of one tenant that were sent in one second.
+/// Consecutive positions `[first, end)` of one tenant that were sent in the same second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct KeptRun {
     pub(super) first: u64,
@@ -20,7 +20,7 @@ pub(super) struct KeptRun {
     pub(super) tenant: TenantId,
 }
 
-/// All runs.
+/// The runs, indexed by position and by time.
 #[derive(Default)]
 pub(super) struct KeptTimes {
     by_position: BTreeMap<u64, KeptRun>,
@@ -64,7 +64,7 @@ impl KeptTimes {
             .map(|(quantum, _)| expiry(*quantum, retention_ms))
     }
 
-    /// Forgets runs of positions below `live_from`.
+    /// Removes the runs that lie entirely below `live_from`.
     pub(super) fn trim(&mut self, live_from: u64) {
         while let Some(run) = self.by_position.first_entry() {
             if run.get().end > live_from {

@@ -1,7 +1,7 @@
 //! The ready messages of one tenant: ranges of positions that were never received, and messages that returned from a
 //! claim.
 //!
-//! They are served in the order of their places (`place.rs`); of a range the lowest position is next.
+//! They are delivered in rank order (`rank.rs`). Within a range, the lowest position is first.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::returned::Returned;
 use super::tenants::TenantId;
 use crate::place::Place;
 
-/// How often a message was received, and when first.
+/// The receive count and first receive time of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ReceiveHistory {
     pub(super) receive_count: u32,
@@ -19,7 +19,7 @@ pub(super) struct ReceiveHistory {
 }
 
 impl ReceiveHistory {
-    /// After one more receive.
+    /// The history after one more receive.
     pub(super) fn received(self, at: Timestamp) -> Self {
         let first = if self.receive_count == 0 {
             at
@@ -32,7 +32,7 @@ impl ReceiveHistory {
         }
     }
 
-    /// Without the latest receive.
+    /// The history without the latest receive.
     pub(super) fn uncounted(self) -> Self {
         match self.receive_count {
             0 | 1 => Self::default(),
@@ -44,7 +44,7 @@ impl ReceiveHistory {
     }
 }
 
-/// A message that `TenantQueues::pick` took out.
+/// A message selected by `TenantQueues::pick`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Picked {
     pub(super) position: u64,
@@ -115,7 +115,7 @@ impl Ranges {
         true
     }
 
-    /// Removes everything up to `through`, adding it to `gone`.
+    /// Removes all positions up to `through`, and appends them to `removed`.
     pub(crate) fn remove_through(&mut self, through: u64, gone: &mut Vec<(u64, u64)>) {
         while let Some((first, end)) = self.ranges.first_key_value().map(|(f, e)| (*f, *e))
             && first <= through
@@ -157,7 +157,7 @@ impl Ready {
         self.untouched.len.saturating_add(self.returned.len())
     }
 
-    /// The returned message that is next, if it comes before all that were never received.
+    /// The next returned message, if it ranks before all unreceived messages.
     fn first_returned(&self) -> Option<(Place, u64)> {
         let first = self.returned.first()?;
         let untouched = self.untouched.first().map(Place::at);
@@ -166,7 +166,7 @@ impl Ready {
             .then_some(first)
     }
 
-    /// The place of the message that `pop` would take.
+    /// The rank of the message that `pop` would return.
     pub(super) fn head(&self) -> Option<Place> {
         match self.first_returned() {
             Some((place, position)) => Some(place.or_at(position)),
@@ -203,7 +203,7 @@ impl Ready {
         returned.chain(untouched)
     }
 
-    /// Adds the messages from `from` on to `found`, which keeps the `max` lowest.
+    /// Adds the messages from `from` on to `found`, retaining the `max` lowest positions.
     pub(super) fn gather_from(
         &self,
         from: u64,
@@ -217,7 +217,7 @@ impl Ready {
     }
 }
 
-/// Adds messages, which must come by rising position, to `found`, which keeps the `max` lowest.
+/// Adds `messages`, which must be in position order, to `found`, retaining the `max` lowest positions.
 fn keep_lowest(
     messages: impl Iterator<Item = (u64, ReceiveHistory)>,
     max: usize,
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_is_gathered_the_lowest_stay() {
+    fn gather_retains_the_lowest_positions() {
         let history = ReceiveHistory {
             receive_count: 2,
             first_received_at: Timestamp::from_millis(5),

@@ -1,4 +1,4 @@
-//! The messages of one tenant that returned from a claim, by position and in the order of service.
+//! The messages of one tenant whose claims ended without a delete, indexed by position and by delivery order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::place::Place;
 #[derive(Default)]
 pub(super) struct Returned {
     by_position: BTreeMap<u64, (ReceiveHistory, Place)>,
-    /// (place, position)
+    /// (rank, position)
     order: BTreeSet<(Place, u64)>,
 }
 
@@ -31,7 +31,7 @@ impl Returned {
         Some(history)
     }
 
-    /// The one that is served next: its place and its position.
+    /// The rank and position of the next message to deliver.
     pub(super) fn first(&self) -> Option<(Place, u64)> {
         self.order.first().copied()
     }
@@ -48,7 +48,7 @@ impl Returned {
         self.by_position.keys().next().copied()
     }
 
-    /// Removes everything up to `through`, adding it to `gone`.
+    /// Removes all positions up to `through`, and appends them to `removed`.
     pub(super) fn remove_through(&mut self, through: u64, gone: &mut Vec<(u64, u64)>) {
         while let Some(position) = self.lowest().filter(|lowest| *lowest <= through) {
             self.remove(position);
@@ -56,13 +56,13 @@ impl Returned {
         }
     }
 
-    /// Those from a position on, by position.
+    /// The messages from position `from` on, in position order.
     pub(super) fn from(&self, from: u64) -> impl Iterator<Item = (u64, ReceiveHistory)> + '_ {
         let found = self.by_position.range(from..);
         found.map(|(position, (history, _))| (*position, *history))
     }
 
-    /// All, by position.
+    /// All messages, in position order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, ReceiveHistory, Place)> + '_ {
         let all = self.by_position.iter();
         all.map(|(position, (history, place))| (*position, *history, *place))

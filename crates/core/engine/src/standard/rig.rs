@@ -1,4 +1,4 @@
-//! A partition with a clock, for tests. After each command it checks that a snapshot restores to the same state.
+//! A test harness: a partition with a clock. After each command it checks that a snapshot restores to the same state.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +22,9 @@ pub(super) struct Rig {
     pub(super) p: Partition,
     pub(super) now_ms: u64,
     pub(super) fx: Effects,
-    /// Whether to go on with the partition that was restored from the snapshot.
+    /// Whether to continue with the partition that was restored from the snapshot.
     pub(super) restoring: bool,
-    /// The blocks, which a replica would keep on disk.
+    /// The blocks that a replica would store on disk.
     blocks: BTreeMap<BlockRef, BTreeMap<u64, Record>>,
 }
 
@@ -66,7 +66,7 @@ impl Rig {
         self.propose(proposal).remove(0).kind.unwrap()
     }
 
-    /// Applies, and checks that a restored partition is the same to the byte.
+    /// Applies a proposal, and checks that a restored partition has an identical snapshot.
     pub(super) fn propose(&mut self, proposal: Proposal) -> Vec<Outcome> {
         self.fx = Effects::default();
         let at = Timestamp::from_millis(self.now_ms);
@@ -86,7 +86,7 @@ impl Rig {
         let rows = self.p.snapshot();
         assert!(
             rows.is_sorted_by(|a, b| a.0 < b.0),
-            "keys rise and are distinct"
+            "keys are strictly increasing"
         );
         let restored = Partition::restore(HOME, rows.clone()).unwrap();
         assert_eq!(restored.snapshot(), rows);
@@ -196,7 +196,7 @@ impl Rig {
         match self.p.locate(queue, position) {
             Some(Location::Tail(record)) => record,
             Some(Location::Block(block)) => self.blocks[&block][&position].clone(),
-            None => panic!("the record of {position} in {queue} is gone"),
+            None => panic!("the record of {position} in {queue} is missing"),
         }
     }
 

@@ -1,4 +1,4 @@
-//! A standard queue as rows of a snapshot, and back.
+//! Snapshot encoding of a standard queue.
 //!
 //! Derived state (timers, indexes, counts) is not written; restoring rebuilds it.
 
@@ -26,15 +26,15 @@ const PART_CLAIMS: u8 = 0x44;
 const PART_DELAYED: u8 = 0x45;
 /// Send times of dead letters: first, end, second, tenant.
 const PART_KEPT: u8 = 0x46;
-/// Returned messages that have a place: tenant, position, receive history, place.
+/// Returned messages that have a rank: tenant, position, receive history, rank.
 const PART_PLACED: u8 = 0x47;
-/// The turn that was given last, if there ever was one.
+/// The last assigned rank sequence number, if any.
 const PART_LAST_TURN: u8 = 0x48;
 /// The positions of claims that were changed explicitly (format 6).
 const PART_EXPLICIT: u8 = 0x49;
 
 impl StandardQueue {
-    /// Writes rows of parts 0x40-0x7f.
+    /// Writes the rows of sections 0x40-0x7f.
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         if self.tenants.last_id > 0 {
             let mut w = Writer::default();
@@ -105,7 +105,7 @@ impl StandardQueue {
         rows.put_all(PART_EXPLICIT, explicit, |w, (position, _)| w.u64(*position));
     }
 
-    /// Reads one row that `encode` wrote; rows come in order of part and suffix.
+    /// Reads one row that `encode` wrote. Rows arrive in order of section and suffix.
     pub(crate) fn load(&mut self, part: u8, value: &[u8]) -> Result<(), RestoreError> {
         let r = &mut Reader::new(value, "standard queue");
         while !r.is_empty() {

@@ -1,16 +1,16 @@
-//! Which tenant is served next.
+//! Fair queuing: selects the tenant that is served next.
 //!
-//! A message with a group on a standard queue belongs to the tenant of that name; messages without a group are together
-//! one more tenant. The tenant with the fewest messages in flight is served, and of equals the one whose next message
-//! has the first place: a tenant with a large backlog or slow consumers does not delay the others. A queue without
-//! groups has no state here but that of the one tenant.
+//! On a standard queue, a message's group names its tenant, and all messages without a group form one more tenant. The
+//! tenant with the fewest in-flight messages is served, and ties go to the one whose next message has the lowest rank.
+//! A tenant with a large backlog or slow consumers therefore does not delay the others. A queue without groups stores
+//! only the state of its single tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ready::{Picked, Ready, ReceiveHistory};
 use crate::place::{Place, Turns};
 
-/// A tenant. Ids are given in the order in which tenants appear, and never reused.
+/// Identifies a tenant. IDs are assigned in order of first appearance, and never reused.
 pub(super) type TenantId = u64;
 
 /// The tenant of all messages without a group.
@@ -26,11 +26,11 @@ pub(super) struct Tenant {
 
 /// The tenants of a queue that uses groups.
 pub(super) struct GroupedTenants {
-    /// Every tenant with a group that has a message in any state. [`UNGROUPED`] is not among them.
+    /// Every tenant with a group that has a message in any state. Excludes [`UNGROUPED`].
     pub(super) by_id: BTreeMap<TenantId, Tenant>,
     pub(super) by_group: BTreeMap<Box<str>, TenantId>,
-    /// The order of service: (in flight, place of the next message, tenant) of each tenant with a ready message,
-    /// [`UNGROUPED`] included.
+    /// The delivery order: (in-flight count, rank of the next message, tenant) of each tenant with a ready message,
+    /// including [`UNGROUPED`].
     pub(super) order: BTreeSet<(u64, Place, TenantId)>,
     /// (lowest ready position, tenant) of the same tenants.
     pub(super) lowest: BTreeSet<(u64, TenantId)>,
@@ -64,9 +64,9 @@ pub(super) struct TenantQueues {
     ungrouped_in_flight: u64,
     /// Ready messages of all tenants.
     ready: u64,
-    /// The id that was given last.
+    /// The last assigned tenant ID.
     pub(super) last_id: TenantId,
-    /// Gives places to the returned messages of all tenants.
+    /// Assigns ranks to the returned messages of all tenants.
     pub(super) turns: Turns,
     /// `None` while no message in the queue has a group.
     pub(super) grouped: Option<Box<GroupedTenants>>,
@@ -87,7 +87,7 @@ impl TenantQueues {
         self.grouped.as_ref()?.by_group.get(group).copied()
     }
 
-    /// Creates a tenant with an id that is above all given before.
+    /// Creates a tenant. Its ID must exceed all earlier ones.
     pub(super) fn add_tenant(&mut self, tenant: TenantId, group: &str) -> TenantId {
         self.last_id = tenant;
         let first = self.grouped.is_none();
@@ -203,14 +203,14 @@ impl TenantQueues {
         });
     }
 
-    /// Counts `count` fewer delayed messages of the tenant: they are gone.
+    /// Subtracts `count` removed messages from the tenant's delayed count.
     pub(super) fn undelayed(&mut self, tenant: TenantId, count: u64) {
         self.change(tenant, |_, _, delayed| {
             *delayed = delayed.saturating_sub(count)
         });
     }
 
-    /// Takes the message that is served next. It counts as in flight until `ended` or `give_back`.
+    /// Removes the next message to deliver. It counts as in flight until `ended` or `return_message`.
     pub(super) fn pick(&mut self) -> Option<Picked> {
         let grouped = self.grouped.as_ref();
         let tenant = match grouped {
@@ -231,14 +231,15 @@ impl TenantQueues {
         })
     }
 
-    /// A message of the tenant that was in flight is gone.
+    /// Records that an in-flight message of the tenant was removed.
     pub(super) fn ended(&mut self, tenant: TenantId) {
         self.change(tenant, |_, in_flight, _| {
             *in_flight = in_flight.saturating_sub(1)
         });
     }
 
-    /// A message that was in flight is ready again, behind position `behind`; 0: before all that were never received.
+    /// Makes an in-flight message ready again, ranked after position `after`. 0 ranks it before all unreceived
+    /// messages.
     pub(super) fn give_back(
         &mut self,
         tenant: TenantId,
@@ -273,7 +274,7 @@ impl TenantQueues {
         self.change(tenant, |_, in_flight, _| *in_flight += 1);
     }
 
-    /// Notes whose message it is, for `remove_returned`.
+    /// Records the tenant of a returned message, for `remove_returned`.
     fn note_returned(&mut self, tenant: TenantId, position: u64) {
         if tenant != UNGROUPED
             && let Some(grouped) = &mut self.grouped
@@ -324,7 +325,7 @@ impl TenantQueues {
         if self.ungrouped.contains(position) {
             return Some(UNGROUPED);
         }
-        // Only tenants whose lowest ready position is not above it can have it.
+        // Only tenants whose lowest ready position is at most `position` can have it.
         let grouped = self.grouped.as_ref()?;
         let candidates = grouped.lowest.range(..=(position, TenantId::MAX));
         candidates.map(|(_, tenant)| *tenant).find(|tenant| {
@@ -380,7 +381,7 @@ impl TenantQueues {
         self.lowest_with_tenant().map(|(position, _)| position)
     }
 
-    /// Up to `max` ready positions, in order. They are taken from one tenant after the other, so they need not be the
+    /// Up to `max` ready positions, sorted. They are collected tenant by tenant, so they are not necessarily the
     /// lowest.
     pub(super) fn peek(&self, max: usize) -> Vec<u64> {
         let grouped = self.grouped.iter().flat_map(|t| t.by_id.values());
@@ -390,8 +391,8 @@ impl TenantQueues {
         positions
     }
 
-    /// The first `max` ready messages from a position on, by position. Reads only tenants whose lowest ready position
-    /// is not above the last of them.
+    /// The first `max` ready messages starting at `from`, by position. Skips the tenants whose lowest ready position is
+    /// beyond the result.
     pub(super) fn ready_from(&self, from: u64, max: usize) -> BTreeMap<u64, ReceiveHistory> {
         let mut found = BTreeMap::new();
         let Some(grouped) = &self.grouped else {
@@ -420,7 +421,7 @@ impl TenantQueues {
         self.ready
     }
 
-    /// An empty copy. Ids of tenants go on rising.
+    /// An empty instance that continues the sequence of tenant IDs.
     pub(super) fn emptied(&self) -> Self {
         Self {
             last_id: self.last_id,

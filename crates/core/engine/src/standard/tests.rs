@@ -12,7 +12,7 @@ use crate::proto::{
 use crate::{Location, OutboxKind};
 
 #[test]
-fn a_claim_ends_and_the_message_comes_back_first() {
+fn expired_claim_is_redelivered_first() {
     let mut rig = Rig::new(config(Q));
     rig.send(3);
     assert_eq!(rig.positions(2), [1, 2]);
@@ -33,7 +33,7 @@ fn a_claim_ends_and_the_message_comes_back_first() {
 }
 
 #[test]
-fn an_old_handle_deletes_and_a_message_is_not_shown_again() {
+fn stale_receipt_deletes_the_message() {
     let mut rig = Rig::new(config(Q));
     rig.send(2);
     rig.receive(1);
@@ -42,7 +42,7 @@ fn an_old_handle_deletes_and_a_message_is_not_shown_again() {
     rig.delete(1, 1);
     assert_eq!(rig.counts(), (1, 0, 0));
     rig.delete(1, 2);
-    // Message 2 was never received: no receipt like this was ever given.
+    // Message 2 was never received, so this receipt was never issued.
     rig.delete(2, 1);
     assert_eq!(rig.positions(10), [2]);
     rig.tick(30_000);
@@ -71,7 +71,7 @@ fn visibility_can_be_changed_for_twelve_hours_from_the_receive() {
 }
 
 #[test]
-fn an_old_handle_changes_the_claim_that_there_is() {
+fn stale_receipt_changes_the_current_claim() {
     let mut rig = Rig::new(config(Q));
     rig.send(1);
     rig.receive(1);
@@ -82,7 +82,7 @@ fn an_old_handle_changes_the_claim_that_there_is() {
 }
 
 #[test]
-fn a_receive_with_no_visibility_does_not_see_a_message_twice() {
+fn zero_visibility_receive_returns_each_message_once() {
     let mut rig = Rig::new(QueueConfig {
         visibility_timeout_ms: 0,
         ..config(Q)
@@ -95,7 +95,7 @@ fn a_receive_with_no_visibility_does_not_see_a_message_twice() {
 }
 
 #[test]
-fn a_delay_ends_and_wakes() {
+fn end_of_delay_wakes_receivers() {
     let mut rig = Rig::new(QueueConfig {
         delay_ms: 5_000,
         ..config(Q)
@@ -116,7 +116,7 @@ fn a_delay_ends_and_wakes() {
 }
 
 #[test]
-fn the_in_flight_limit_is_said() {
+fn receive_at_in_flight_limit_reports_over_limit() {
     let mut rig = Rig::new(QueueConfig {
         in_flight_max: 2,
         ..config(Q)
@@ -135,7 +135,7 @@ fn the_in_flight_limit_is_said() {
 }
 
 #[test]
-fn the_least_served_tenant_is_next() {
+fn tenant_with_fewest_in_flight_is_served_next() {
     let mut rig = Rig::new(config(Q));
     rig.send_all(vec![message("noisy", None); 5]);
     rig.send_all(vec![
@@ -143,7 +143,7 @@ fn the_least_served_tenant_is_next() {
         message("", None),
         message("quiet", None),
     ]);
-    // Of tenants with equally many in flight, the one with the oldest next message is served.
+    // Among tenants with equal in-flight counts, the one with the oldest next message is served.
     assert_eq!(rig.positions(3), [1, 6, 7]);
     assert_eq!(rig.positions(2), [2, 8]);
     assert_eq!(rig.positions(9), [3, 4, 5]);
@@ -161,7 +161,7 @@ fn the_least_served_tenant_is_next() {
 }
 
 #[test]
-fn retention_takes_messages_in_every_state() {
+fn retention_expires_messages_in_every_state() {
     let mut rig = Rig::new(QueueConfig {
         retention_ms: 60_000,
         ..config(Q)
@@ -175,7 +175,7 @@ fn retention_takes_messages_in_every_state() {
     rig.tick(30_000);
     rig.send(1);
     rig.positions(2);
-    // All of second 1,000 expire 60 s after its end.
+    // All messages of second 1,000 expire 60 s after that second ends.
     rig.tick(30_999);
     assert_eq!(rig.counts().2, 1);
     rig.tick(1);
@@ -187,7 +187,7 @@ fn retention_takes_messages_in_every_state() {
 }
 
 #[test]
-fn a_shorter_retention_holds_at_once() {
+fn shorter_retention_applies_immediately() {
     let mut rig = Rig::new(config(Q));
     rig.send(1);
     rig.tick(100_000);
@@ -200,7 +200,7 @@ fn a_shorter_retention_holds_at_once() {
 }
 
 #[test]
-fn the_tail_is_sealed_and_blocks_go_when_nothing_in_them_is_live() {
+fn full_tail_is_sealed_and_block_is_dropped_after_last_delete() {
     let mut rig = Rig::new(config(Q));
     let big = NewMessage {
         payload: vec![1; 100_000].into(),
@@ -227,7 +227,7 @@ fn the_tail_is_sealed_and_blocks_go_when_nothing_in_them_is_live() {
 }
 
 #[test]
-fn purge_takes_all_but_what_is_on_its_way() {
+fn purge_removes_all_messages_except_those_in_the_outbox() {
     let mut rig = Rig::new(config(Q));
     rig.configure(config(DLQ));
     rig.send_all(vec![
@@ -260,7 +260,7 @@ fn purge_takes_all_but_what_is_on_its_way() {
 }
 
 #[test]
-fn a_dead_letter_goes_over_once_and_keeps_its_time() {
+fn dead_letter_is_transferred_once_and_retains_its_send_time() {
     let redrive = Redrive {
         receive_count_max: 2,
         target_queue: DLQ.0,
@@ -280,11 +280,7 @@ fn a_dead_letter_goes_over_once_and_keeps_its_time() {
         rig.change(1, if rig.now_ms == 1_000_000 { 1 } else { 2 }, 0);
         rig.now_ms += 10_000;
     }
-    assert_eq!(
-        rig.positions(1),
-        [2],
-        "the next message is served in its stead"
-    );
+    assert_eq!(rig.positions(1), [2], "the next message is served instead");
     assert_eq!(rig.fx.outbox, [HOME]);
     let items = rig.p.outbox(HOME, 10);
     assert_eq!(
@@ -297,7 +293,7 @@ fn a_dead_letter_goes_over_once_and_keeps_its_time() {
     assert_eq!(rig.counts(), (0, 1, 0));
     rig.ship();
     assert!(rig.p.outbox_destinations().is_empty());
-    assert_eq!(rig.p.locate(Q, 1), None, "its place is free");
+    assert_eq!(rig.p.locate(Q, 1), None, "the record is released");
     let arrived = rig.receive_from(DLQ, 10).claimed;
     assert_eq!(arrived.len(), 1, "shipped twice, applied once");
     let record: &Record = arrived[0].record.as_ref().unwrap();
@@ -314,7 +310,7 @@ fn a_dead_letter_goes_over_once_and_keeps_its_time() {
 }
 
 #[test]
-fn a_delivery_stops_at_an_unknown_queue_and_goes_past_a_dropped_one() {
+fn delivery_stops_at_unknown_queue_and_skips_dropped_queue() {
     let mut rig = Rig::new(config(Q));
     let item = |number, queue: QueueId| TransferItem {
         number,
@@ -349,7 +345,7 @@ fn a_delivery_stops_at_an_unknown_queue_and_goes_past_a_dropped_one() {
 }
 
 #[test]
-fn a_claimed_message_moves_with_its_claim_only() {
+fn moving_a_claimed_message_requires_its_generation() {
     let mut rig = Rig::new(config(Q));
     rig.configure(config(DLQ));
     rig.send(1);
@@ -381,7 +377,7 @@ fn a_claimed_message_moves_with_its_claim_only() {
 }
 
 #[test]
-fn a_dropped_queue_takes_everything_with_it() {
+fn dropping_a_queue_clears_its_outbox_and_rejects_late_configuration() {
     let mut rig = Rig::new(config(Q));
     rig.send(2);
     let step = Move {
@@ -412,7 +408,7 @@ fn a_dropped_queue_takes_everything_with_it() {
 }
 
 #[test]
-fn a_repeated_proposal_is_answered_from_memory() {
+fn retried_proposal_returns_cached_outcomes() {
     let mut rig = Rig::new(config(Q));
     rig.send(3);
     let receive = Receive {
@@ -430,7 +426,7 @@ fn a_repeated_proposal_is_answered_from_memory() {
         commands,
     };
     let first = rig.propose(proposal.clone());
-    assert_eq!(rig.propose(proposal.clone()), first, "records and all");
+    assert_eq!(rig.propose(proposal.clone()), first, "including records");
     assert_eq!(rig.counts(), (1, 2, 0));
     let next = Proposal {
         sequence: 2,
@@ -442,7 +438,7 @@ fn a_repeated_proposal_is_answered_from_memory() {
 }
 
 #[test]
-fn a_newer_configuration_is_asked_for() {
+fn send_with_newer_config_version_returns_misconfigured() {
     let mut rig = Rig::new(config(Q));
     let send = Send {
         queue: Q.0,
@@ -468,7 +464,7 @@ fn a_newer_configuration_is_asked_for() {
 }
 
 #[test]
-fn old_messages_do_not_keep_a_slot_for_those_that_came_and_went() {
+fn tail_is_sealed_at_its_span_limit() {
     let mut rig = Rig::new(config(Q));
     let positions = rig.send_all(vec![message("", None); 16_383]);
     assert!(rig.fx.sealed.is_empty() == (positions.len() * 40 < 256 * 1024));
@@ -477,7 +473,7 @@ fn old_messages_do_not_keep_a_slot_for_those_that_came_and_went() {
 }
 
 #[test]
-fn what_waits_is_read_by_position_whatever_its_tenant_and_past() {
+fn waiting_lists_messages_of_all_tenants_by_position() {
     let mut rig = Rig::new(config(Q));
     rig.send(2);
     rig.send_all(vec![message("a", None), message("b", None)]);
@@ -495,7 +491,7 @@ fn what_waits_is_read_by_position_whatever_its_tenant_and_past() {
         .collect();
     assert_eq!(left.len(), 3);
     assert_eq!(waiting(&rig, 0, 10), left);
-    // The delayed one is due, and the claims have ended.
+    // The delayed message is due, and the claims have ended.
     rig.tick(30_000);
     let of = |position| u32::from(taken.contains(&position));
     let all: Vec<(u64, u32)> = (1..=6).map(|position| (position, of(position))).collect();
@@ -505,7 +501,10 @@ fn what_waits_is_read_by_position_whatever_its_tenant_and_past() {
     assert!(waiting(&rig, 7, 10).is_empty() && waiting(&rig, 1, 0).is_empty());
     let seen = rig.p.waiting(Q, taken[0], 1)[0];
     assert_eq!(seen.first_received_at, Timestamp::from_millis(1_000_000));
-    assert!(rig.p.waiting(DLQ, 1, 10).is_empty(), "it has no part here");
+    assert!(
+        rig.p.waiting(DLQ, 1, 10).is_empty(),
+        "not in this partition"
+    );
     assert_eq!(
         (rig.counts(), rig.p.queue(Q).unwrap().taken),
         ((6, 0, 0), 6)

@@ -33,11 +33,11 @@ enum Step<'a> {
     Combine(Combine),
 }
 
-/// A condition that can be evaluated. Without steps it holds for every item.
+/// A decoded condition. An empty condition matches every item.
 pub(super) struct Condition<'a>(Vec<Step<'a>>);
 
 impl<'a> Condition<'a> {
-    /// Decodes the steps, which work on a stack.
+    /// Decodes the steps, which are in postfix order.
     pub(super) fn read(steps: &'a [proto::ConditionStep]) -> Result<Self, Malformed> {
         let mut height = 0_usize;
         let mut read = Vec::with_capacity(steps.len());
@@ -57,7 +57,7 @@ impl<'a> Condition<'a> {
         Ok(Self(read))
     }
 
-    /// Whether it holds for an item.
+    /// Whether the item satisfies the condition.
     pub(super) fn holds(&self, item: &Item) -> bool {
         let mut stack = Vec::new();
         for step in &self.0 {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_compared_within_their_type() {
+    fn comparison_requires_matching_types() {
         use Comparator::{Eq, Ge, Gt, Le, Lt, Ne};
         for (c, left, right, expected) in [
             (Eq, "counter", n("10.0"), true),
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_say_what_they_are_documented_to() {
+    fn condition_functions_match_dynamodb_documentation() {
         let pair = |left: &str, right: &AttributeValue| OperandPair {
             left: at(left),
             right: value(right),
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_combined_on_a_stack() {
+    fn logical_operators_evaluate_in_postfix_order() {
         let yes = || Kind::Exists(path("owner"));
         let no = || Kind::Absent(path("owner"));
         let combine = |how: Combine| Kind::Combine(how as i32);

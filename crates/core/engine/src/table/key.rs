@@ -1,13 +1,13 @@
-//! The bytes by which rows are ordered.
+//! Order-preserving encoding of row and index keys.
 //!
 //! ```text
 //! row     hash of the hash key (8), length of the hash key (4), hash key, range key, 00 00
-//! index   the same of the index's keys, then the row's
+//! index   the index's keys in the same encoding, then the row's key
 //! ```
 //!
-//! Within one hash key rows are in the order of the range key; hash keys are in the order of their hashes, so that a
-//! segment of a scan is one range of rows. A range key's zero bytes are written `00 FF`, so that no range key is a
-//! prefix of another. Numbers are written as `Number::sortable`.
+//! Rows with the same hash key are ordered by range key. Hash keys are ordered by their hashes, so that a scan segment
+//! is one contiguous range. Zero bytes in a range key are escaped as `00 FF`, so that no range key is a prefix of
+//! another. Numbers are encoded with `Number::sortable`.
 
 use std::borrow::Cow;
 
@@ -19,7 +19,7 @@ use crate::proto::{KeyPart, KeySchema, KeyType};
 /// The encoded key of a row, or of an index's entry.
 pub(super) type Key = Box<[u8]>;
 
-/// The bytes of a key's attribute, if it is of the type that the schema says.
+/// The bytes of a key attribute, if it has the type that the schema requires.
 pub(super) fn bytes_of<'a>(part: &KeyPart, value: &'a AttributeValue) -> Option<Cow<'a, [u8]>> {
     match (part.r#type(), value) {
         (KeyType::String, AttributeValue::S(text)) => Some(text.as_bytes().into()),
@@ -51,7 +51,7 @@ pub(super) fn push_range(key: &mut Vec<u8>, range: &[u8]) {
     key.extend([0, 0]);
 }
 
-/// Appends the first bytes of a range key, without its end: the prefix of every range key that begins with them.
+/// Appends range key bytes without the terminator, which gives the prefix of every range key that starts with them.
 pub(super) fn push_beginning(key: &mut Vec<u8>, range: &[u8]) {
     for byte in range {
         key.push(*byte);
@@ -61,7 +61,7 @@ pub(super) fn push_beginning(key: &mut Vec<u8>, range: &[u8]) {
     }
 }
 
-/// The key of an item; none if it lacks a part, or has one of another type.
+/// The key of an item; `None` if a key attribute is missing or has the wrong type.
 pub(super) fn of_item(schema: &KeySchema, item: &Item) -> Option<Vec<u8>> {
     let hash = schema.hash.as_ref()?;
     let mut key = prefix(schema, item.get(&hash.name)?)?;
@@ -71,12 +71,12 @@ pub(super) fn of_item(schema: &KeySchema, item: &Item) -> Option<Vec<u8>> {
     Some(key)
 }
 
-/// The parts of a schema.
+/// The key attributes of a schema.
 pub(super) fn parts(schema: &KeySchema) -> impl Iterator<Item = &KeyPart> {
     schema.hash.iter().chain(&schema.range)
 }
 
-/// The attributes of an item that are key parts in any of the schemas.
+/// The attributes of an item that are key attributes in any of the schemas.
 pub(super) fn attributes<'a>(
     item: &Item,
     schemas: impl IntoIterator<Item = &'a KeySchema>,
@@ -99,7 +99,7 @@ pub(super) fn successor(mut bytes: Vec<u8>) -> Option<Vec<u8>> {
     None
 }
 
-/// The keys of a scan's segment: from the first value on, up to before the second; `None`: to the end.
+/// The half-open key range of a scan segment. An end of `None` is unbounded.
 pub(super) fn segment(segment: u32, segments: u32) -> (Vec<u8>, Option<Vec<u8>>) {
     let at = |n: u32| {
         let at = (u128::from(n) << 64) / u128::from(segments.max(1));
@@ -144,14 +144,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_of_another_type_has_no_key() {
+    fn item_with_missing_or_mistyped_key_attribute_has_no_key() {
         let text = AttributeValue::S("1".into());
         assert!(of_item(&schema(KeyType::Number), &item("h", text)).is_none());
         assert!(of_item(&schema(KeyType::Number), &Item::new()).is_none());
     }
 
     #[test]
-    fn segments_share_all_keys() {
+    fn segments_cover_the_key_space_without_gaps() {
         for segments in [1, 2, 3, 7, 32] {
             let mut begins = vec![0; 8];
             for n in 0..segments {
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_is_behind_all_that_begin_so() {
+    fn successor_follows_all_keys_with_the_prefix() {
         assert_eq!(successor(vec![1, 2]), Some(vec![1, 3]));
         assert_eq!(successor(vec![1, 0xff]), Some(vec![2]));
         assert_eq!(successor(vec![0xff]), None);

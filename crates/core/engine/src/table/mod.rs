@@ -1,9 +1,10 @@
 //! A table: an ordered map of items, and for each index another ordered map, which is derived from the items.
 //!
-//! A write is first evaluated, which changes nothing, and then applied, so that of several writes all or none are done.
-//! The partition calls both, see `partition/tables.rs`.
+//! A write is first evaluated without side effects and then applied, so that a set of writes is atomic. The partition
+//! calls both steps; see `partition/tables.rs`.
 //!
-//! Invariants: a row's bytes are its item's; an index has an entry for each item that has all its keys, and no other.
+//! Invariants: a row's size matches its item; an index has an entry for exactly the items that have all its key
+//! attributes.
 
 mod condition;
 mod feed;
@@ -32,23 +33,23 @@ use key::Key;
 pub(crate) use rows::{PART_TABLE, PART_TABLE_ROWS};
 pub(crate) use transactions::{Known, Transactions};
 
-/// One table.
+/// The state of one table.
 pub(crate) struct Table {
     pub(crate) config: TableConfig,
     /// Empty unless the table is a blob store.
     pub(crate) blobs: Blobs,
     rows: BTreeMap<Key, Row>,
-    /// In the order of the configuration's indexes: an entry's key leads to a row's.
+    /// One map from index key to row key for each index, in the order of the configuration.
     indexes: Vec<BTreeMap<Key, Key>>,
-    /// Of all items, as DynamoDB counts them.
+    /// The total size of the items, as DynamoDB counts it.
     bytes: u64,
 }
 
 #[derive(Clone)]
 struct Row {
-    /// Encoded.
+    /// The encoded item.
     item: Bytes,
-    /// Its size, as DynamoDB counts it.
+    /// The item's size, as DynamoDB counts it.
     size: u32,
 }
 
@@ -66,7 +67,7 @@ impl Row {
     }
 }
 
-/// What a write makes of a row, evaluated and not yet applied. Items stay encoded: a transaction holds a hundred of these.
+/// An evaluated write that is not yet applied. Items stay encoded, because a transaction holds up to a hundred changes.
 pub(crate) struct Change {
     key: Vec<u8>,
     before: Option<Row>,
@@ -82,7 +83,7 @@ impl Change {
         &self.key
     }
 
-    /// By how much the table's items grow, in bytes.
+    /// The change in the table's size, in bytes.
     pub(crate) fn growth(&self) -> i64 {
         if self.checks_only {
             return 0;
@@ -91,7 +92,7 @@ impl Change {
         size(&self.after) - size(&self.before)
     }
 
-    /// The answer to the caller.
+    /// The result for the caller.
     pub(crate) fn result(&self) -> WriteResult {
         let size = |row: &Option<Row>| row.as_ref().map_or(0, |row| u64::from(row.size));
         WriteResult {
@@ -103,7 +104,7 @@ impl Change {
     }
 }
 
-/// Why a write is not done.
+/// The result of a rejected write.
 type Refused = WriteResult;
 
 fn refused(status: WriteStatus, detail: &str) -> Refused {
@@ -137,7 +138,7 @@ impl Table {
         table
     }
 
-    /// Takes a newer configuration: indexes that are new are filled. The key never changes.
+    /// Applies a newer configuration, and backfills new indexes. The key schema never changes.
     pub(crate) fn configure(&mut self, config: TableConfig) {
         if config.version > self.config.version {
             self.take(config);
@@ -163,7 +164,7 @@ impl Table {
         };
     }
 
-    /// The entries of an index, from all rows.
+    /// Builds the entries of an index from all rows.
     fn entries_of(&self, index: &IndexConfig) -> BTreeMap<Key, Key> {
         let entries = self.rows.iter().filter_map(|(key, row)| {
             let entry = entry_of(index, &row.read(), key)?;
@@ -193,7 +194,7 @@ impl Table {
         self.rows.len()
     }
 
-    /// Evaluates a write on its row as it is.
+    /// Evaluates a write against the row's current state.
     pub(crate) fn evaluate(&self, write: &ItemWrite) -> Result<Change, Refused> {
         let malformed = |_| Refused::from(WriteStatus::Malformed);
         let key = decode_item(&write.key).map_err(|_| malformed(()))?;
@@ -304,14 +305,14 @@ fn index_detail(index: &IndexConfig, attribute: &str) -> String {
     format!("{}/{attribute}", index.name)
 }
 
-/// The key of an item's entry in an index; `None` if the item lacks a part of it.
+/// The key of an item's entry in an index; `None` if the item lacks one of the index's key attributes.
 fn entry_of(index: &IndexConfig, item: &Item, row: &[u8]) -> Option<Vec<u8>> {
     let mut entry = key::of_item(index.key.as_ref()?, item)?;
     entry.extend(row);
     Some(entry)
 }
 
-/// What the write asks to get back: the item, or a part of it.
+/// The attributes that the write requested as its return values.
 fn returned(write: &ItemWrite, before: Option<&Item>, after: Option<&Item>) -> Option<Item> {
     let touched = |item: Option<&Item>| match &write.action {
         Some(item_write::Action::Update(update)) => {

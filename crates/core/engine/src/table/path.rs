@@ -1,4 +1,4 @@
-//! Attribute paths: finds the value at a path, and reduces an item to some paths.
+//! Attribute paths: finds the value at a path, and projects an item onto a set of paths.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(super) fn find<'a>(item: &'a Item, path: &AttributePath) -> Option<&'a Attri
     })
 }
 
-/// The parts of an item at some paths. The selected elements of a list become neighbours.
+/// Projects an item onto `paths`. The selected elements of a list become adjacent.
 pub(super) fn project<'a>(item: &Item, paths: impl IntoIterator<Item = &'a AttributePath>) -> Item {
     let paths: Vec<&[PathStep]> = paths.into_iter().map(|p| p.steps.as_slice()).collect();
     select_of_map(item, &paths)
@@ -128,7 +128,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_projection_keeps_the_shape() {
+    fn projection_preserves_nesting() {
         let paths = [
             path("a.c"),
             path("l[2]"),

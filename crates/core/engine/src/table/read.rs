@@ -14,13 +14,13 @@ use crate::proto::{
     TablePage,
 };
 
-/// A range of keys: from the first value on, up to before the second; `None`: to the end.
+/// A half-open range of keys. An end of `None` is unbounded.
 type Run = (Vec<u8>, Option<Vec<u8>>);
-/// The part of a range that is still to be read.
+/// The remainder of a range that is still to be read.
 type Bounds = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 impl Table {
-    /// An item, or the part of it that is asked for.
+    /// Reads an item, and applies the requested projection.
     pub(crate) fn get(&self, read: &ItemRead) -> FoundItem {
         let key = decode_item(&read.key).ok();
         let row_key = key.and_then(|key| key::of_item(&self.schema(), &key));
@@ -93,7 +93,7 @@ impl Table {
     }
 }
 
-/// The keys that a query may find.
+/// The range of keys that a query covers.
 fn run_of(schema: &KeySchema, query: &QueryTable) -> Option<Run> {
     if query.hash.is_empty() {
         return Some(key::segment(query.segment, query.segments.max(1)));
@@ -165,7 +165,7 @@ fn bounds_of((from, to): Run, after: Option<Vec<u8>>, backward: bool) -> Option<
     (!is_empty).then_some((from, to))
 }
 
-/// A page as it is filled.
+/// Builds one page of results.
 struct Page<'a> {
     query: &'a QueryTable,
     table: &'a KeySchema,
@@ -194,8 +194,8 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Adds rows to the page. The page ends with the row that reaches a limit, whether or not others follow: AWS does
-    /// not check either.
+    /// Adds rows to the page. As in AWS, the page ends with the row that reaches a limit, whether or not more rows
+    /// follow.
     fn look_at<'r>(&mut self, rows: impl Iterator<Item = &'r Row>, filter: &Condition<'_>) {
         for row in rows {
             let item = row.read();
@@ -223,7 +223,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// The part of an item that an index projects; `None` if it projects all of it.
+    /// The attributes of an item that the index projects; `None` if it projects all of them.
     fn projected(&self, item: &Item) -> Option<Item> {
         let index = self.index?;
         if index.projection() == Projection::All {

@@ -1,12 +1,12 @@
-//! A table as rows of a snapshot: its configuration, and its items in the order of their keys. Keys and indexes are
-//! derived from them.
+//! Snapshot encoding of a table: its configuration, and its items in key order. Keys and indexes are rebuilt from the
+//! items.
 
 use levada_types::attribute::decode_item;
 
 use super::{Row, Table, entry_of, key};
 use crate::snapshot::{QueueRows, Reader, RestoreError};
 
-/// Parts of a table's rows, beside those of queues and shards.
+/// Sections of a table's rows, distinct from those of queues and shards.
 pub(crate) const PART_TABLE: u8 = 0x07;
 pub(crate) const PART_TABLE_ROWS: u8 = 0x08;
 

@@ -1,4 +1,4 @@
-//! Tokens of recent transactions: a request with the same token is not carried out again.
+//! The idempotency tokens of recent transactions. A request with a known token is not executed again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,30 +8,30 @@ use levada_types::limits::TRANSACTION_TOKEN_MS;
 
 use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer};
 
-/// Tokens remembered at most; beyond it the oldest is forgotten.
+/// Maximum number of stored tokens. Beyond it, the oldest is evicted.
 const TOKENS_MAX: usize = 65_536;
 
-/// What is known of a token.
+/// The result of a token lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Known {
-    /// Nothing.
+    /// The token has not been used.
     No,
-    /// The same request was carried out with it.
+    /// The token was used for the same request.
     Done,
-    /// Another request was carried out with it.
+    /// The token was used for a different request.
     Other,
 }
 
 /// The tokens of one partition.
 #[derive(Default)]
 pub(crate) struct Transactions {
-    /// By token: when the transaction was carried out, and the fingerprint of its request.
+    /// By token: the time of the transaction, and the fingerprint of its request.
     done: BTreeMap<Bytes, (Timestamp, Bytes)>,
     by_time: BTreeSet<(Timestamp, Bytes)>,
 }
 
 impl Transactions {
-    /// Forgets what is old.
+    /// Evicts expired and excess tokens.
     pub(crate) fn advance(&mut self, at: Timestamp) {
         while let Some((done_at, token)) = self.by_time.first() {
             let is_old = done_at.plus_millis(TRANSACTION_TOKEN_MS) <= at;
@@ -43,7 +43,7 @@ impl Transactions {
         }
     }
 
-    /// What is known of a token, for a request with this fingerprint.
+    /// Looks up a token for a request with this fingerprint.
     pub(crate) fn look_up(&self, token: &Bytes, fingerprint: &Bytes) -> Known {
         match self.done.get(token) {
             None => Known::No,
@@ -52,7 +52,7 @@ impl Transactions {
         }
     }
 
-    /// Remembers a transaction that was carried out.
+    /// Records a completed transaction.
     pub(crate) fn remember(&mut self, at: Timestamp, token: Bytes, fingerprint: Bytes) {
         if let Some((before, _)) = self.done.insert(token.clone(), (at, fingerprint)) {
             self.by_time.remove(&(before, token.clone()));
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_remembered_for_ten_minutes() {
+    fn token_expires_after_ten_minutes() {
         let t = Timestamp::from_millis;
         let (token, one, two) = (Bytes::from("t"), Bytes::from("1"), Bytes::from("2"));
         let mut known = Transactions::default();

@@ -13,7 +13,7 @@ use crate::proto::{
     AddAction, AttributePath, SetOperator, SetStep, Update, WriteStatus, path_step, set_step,
 };
 
-/// Bytes of values set outside lists beyond which the item is certainly too large, so that no more are copied.
+/// Once the values set outside lists exceed this size, the item is certainly too large, and no more are copied.
 const SET_BYTES_MAX: usize = 2 * ITEM_BYTES_MAX;
 
 /// The value of a `SET` operand, not yet copied out of the item: a single value, or lists to concatenate.
@@ -49,7 +49,7 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
     for action in &update.delete {
         delete(before, &mut after, action)?;
     }
-    // The highest list indexes first: the others then still refer to the same elements.
+    // Remove the highest list indexes first, so that the lower ones still refer to the same elements.
     let mut removed: Vec<&AttributePath> = update.remove.iter().collect();
     removed.sort_by(|a, b| sort_key(b).cmp(sort_key(a)));
     for path in removed {
@@ -73,7 +73,7 @@ fn concatenate(parts: Parts<'_>) -> Option<AttributeValue> {
         })
 }
 
-/// Whether the update only removes: then it creates no item where there is none.
+/// Whether the update only removes attributes. Such an update does not create a missing item.
 pub(super) fn only_removes(update: &Update) -> bool {
     update.set.is_empty()
         && update.add.is_empty()
@@ -105,7 +105,7 @@ fn decode(value: &[u8]) -> Result<AttributeValue, WriteStatus> {
     AttributeValue::decode(value).map_err(|_| WriteStatus::Malformed)
 }
 
-/// Evaluates the value of a `SET` action, whose steps work on a stack.
+/// Evaluates the value of a `SET` action, whose steps are in postfix order.
 fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Parts<'a>, WriteStatus> {
     let mut stack: Vec<Parts<'a>> = Vec::new();
     let stored = |path| find(item, path).map(|value| vec![Cow::Borrowed(value)]);
@@ -163,7 +163,7 @@ fn of_number(error: NumberError) -> WriteStatus {
     }
 }
 
-/// The map or list that holds what the path leads to, and the last step to it.
+/// The map or list that contains the path's target, and the path's last step.
 fn parent<'a, 'p>(
     item: &'a mut Item,
     path: &'p AttributePath,
@@ -223,7 +223,7 @@ fn remove(item: &mut Item, path: &AttributePath) -> Result<(), WriteStatus> {
     Ok(())
 }
 
-/// Adds to a number or to a set; what is not there counts as zero or as an empty set.
+/// Adds to a number or a set. A missing attribute counts as zero or as an empty set.
 fn add(before: &Item, after: &mut Item, action: &AddAction) -> Result<(), WriteStatus> {
     let path = path_of(action.path.as_ref())?;
     let value = match (find(before, path), decode(&action.value)?) {
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn set_computes_from_what_was() {
+    fn set_reads_operands_from_the_item_before_the_update() {
         let plus = vec![
             step(set_step::Kind::Path(path("n"))),
             value(&n("2")),
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn set_goes_into_maps_and_lists() {
+    fn set_writes_into_nested_maps_and_lists() {
         let after = apply(&set("m.new", vec![value(&s("v"))]), &item()).unwrap();
         assert_eq!(find(&after, &path("m.new")), Some(&s("v")));
         let after = apply(&set("l[9]", vec![value(&s("v"))]), &item()).unwrap();
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_are_removed_by_the_places_they_had() {
+    fn remove_uses_list_indexes_from_before_the_update() {
         let update = Update {
             remove: vec![path("l[0]"), path("l[2]"), path("s"), path("no")],
             ..Update::default()
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_set_expressions_are_rejected() {
         let one = |steps: Vec<SetStep>| apply(&set("x", steps), &item());
         let at = |at: &str| step(set_step::Kind::Path(path(at)));
         let plus = || operator(SetOperator::Plus);

@@ -1,6 +1,6 @@
 //! The replicated state of tiered storage (ADR 65).
 //!
-//! Every object that may exist in the store is in one of three places: a shard's pending upload, a shard's index, or the
+//! Every object that may exist in the store is listed in one of: a shard's pending upload, a shard's index, or the
 //! partition's deletion queue. An object never returns from the queue, so any node may delete what the queue lists,
 //! however stale its replica is. A shard's objects precede its blocks without a gap.
 
@@ -14,7 +14,7 @@ use crate::proto::{CompleteDeletion, TieredObject};
 use crate::snapshot::{QueueRows, RestoreError, Rows, Table, key_part};
 use pages::{ObjectIndex, Page};
 
-/// Parts of a shard's rows in a snapshot.
+/// Sections of a shard's rows in a snapshot.
 pub(crate) const PART_KEY: u8 = 0x30;
 const PART_PENDING: u8 = 0x31;
 pub(crate) const PART_OBJECTS: u8 = 0x32;
@@ -47,15 +47,15 @@ impl TieredObject {
 pub struct TierUsage {
     /// Objects with unexpired records.
     pub objects: u64,
-    /// Their size.
+    /// The total size of those objects, in bytes.
     pub bytes: u64,
-    /// Those of them that another cluster owns.
+    /// The number of those objects that another cluster owns.
     pub inherited: u64,
     /// Entries of the deletion queue.
     pub pending_deletes: u64,
 }
 
-/// The tiered part of one shard.
+/// The tiered storage state of one shard.
 #[derive(Default)]
 pub(crate) struct ShardTier {
     pub(crate) key: Option<ObjectKey>,

@@ -16,7 +16,7 @@ use crate::proto::TieredObject;
 use crate::snapshot::RestoreError;
 
 const ENTRY_BYTES: usize = 41;
-/// Entries of a page, which is also the largest batch of deletions.
+/// Maximum number of entries in a page, which is also the largest batch of deletions.
 const PAGE_ENTRIES_MAX: usize = 256;
 
 /// One or more objects of a shard, oldest first.

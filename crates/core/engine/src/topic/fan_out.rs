@@ -8,17 +8,17 @@ use super::{Out, Topic};
 use crate::effects::Effects;
 use crate::proto::{ContinueFanOut, PublishStatus, Published, PublishedMessage, Record};
 
-/// Unfinished fan-outs in one part of a topic, from which publishers are throttled.
+/// Publishers are throttled once a topic partition has this many unfinished fan-outs.
 pub(crate) const FAN_OUTS_MAX: usize = 10_000;
 
 /// The progress of a stored message through its topic's subscriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FanOut {
-    /// The message's position in the topic's log, which is held until the end.
+    /// The message's position in the topic's log, which is held until the fan-out finishes.
     pub position: u64,
-    /// The subscriptions up to this number have been served.
+    /// The message has been sent to the subscriptions up to this ID.
     pub after: u64,
-    /// Subscriptions with higher numbers were created after the message was published.
+    /// The last subscription to send to. Those with higher IDs were created after the message was published.
     pub last: u64,
 }
 

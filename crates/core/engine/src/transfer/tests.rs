@@ -10,7 +10,7 @@ fn dead(received_before: u32) -> OutboxKind {
 }
 
 #[test]
-fn numbers_go_on_after_everything_was_delivered() {
+fn item_numbers_continue_after_the_outbox_is_drained() {
     let (to, q) = (PartitionId(3), QueueId(7));
     let mut transfers = Transfers::default();
     transfers.push(to, q, (q, 10), dead(1));
@@ -28,7 +28,7 @@ fn numbers_go_on_after_everything_was_delivered() {
 }
 
 #[test]
-fn a_group_has_one_partition() {
+fn group_maps_to_a_stable_partition() {
     let partitions = [4, 9, 2];
     let of = |g: &str| partition_of_group(g, &partitions);
     assert_eq!(of("a"), of("a"));
@@ -40,7 +40,7 @@ fn a_group_has_one_partition() {
 }
 
 #[test]
-fn items_come_back_from_their_rows() {
+fn outbox_items_survive_a_snapshot_round_trip() {
     let mut transfers = Transfers::default();
     transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 77), dead(4));
     transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 76), dead(0));
@@ -74,7 +74,7 @@ fn items_come_back_from_their_rows() {
 }
 
 #[test]
-fn a_shipment_carries_what_is_published_once() {
+fn shipment_includes_a_shared_record_once() {
     let mut shipment = Shipment::from(PartitionId(4));
     for (number, queue) in [(1, 7), (2, 8), (3, 7)] {
         let item = OutboxItem {

@@ -9,7 +9,7 @@ use crate::support::Node;
 const TOPIC: u64 = 9;
 const NOW: Timestamp = Timestamp::ZERO;
 
-/// Large enough to leave memory for a block.
+/// A message that is large enough to be sealed into a block.
 fn message(subscriptions: &[u64]) -> proto::PublishedMessage {
     let destination = |number: &u64| proto::Destination {
         queue: QueueId::implicit(*number).0,
@@ -95,7 +95,7 @@ fn receive(node: &mut Node, subscription: u64) -> Kind {
 }
 
 #[test]
-fn each_page_is_sent_once_and_nothing_remains() {
+fn each_fan_out_page_is_sent_once_and_the_message_is_released() {
     let mut node = published();
     for position in [1, 2] {
         assert_eq!(page(&mut node, position, 10, 20), PublishStatus::Stale);

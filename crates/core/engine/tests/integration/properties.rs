@@ -1,8 +1,7 @@
 //! Random commands at random times, against the naive model: outcomes, counts, content, wakes.
 //!
-//! Queue 1 in partition 1 sends its dead letters to queue 2 in partition 2, from which they are moved
-//! back. Each partition is also checked against a copy that is restored after every proposal, so these
-//! are the replay and restore tests too (see `support`).
+//! Queue 1 in partition 1 sends its dead letters to queue 2 in partition 2, from which they are moved back. Each
+//! partition is compared with a copy restored after every proposal, which also tests snapshots (see `support`).
 
 use std::collections::VecDeque;
 
@@ -35,9 +34,9 @@ struct Side {
     node: Node,
     model: Model,
     queue: u64,
-    /// Messages on their way to the other side, and whether each is a dead letter.
+    /// Messages in transit to the other side, and whether each is a dead letter.
     outbox: VecDeque<(Message, bool)>,
-    /// How many of those the other side has received, without this side knowing.
+    /// How many of those the other side has received but not yet acknowledged.
     shipped: usize,
 }
 
@@ -174,8 +173,8 @@ impl World {
                 longer_delay,
                 receive_count_max,
             } => {
-                // A FIFO queue has exact send times only of messages that were delayed when they were sent, so a queue
-                // that begins without a delay never gets one here.
+                // A FIFO queue has exact send times only for messages that were sent with a delay, so a queue that
+                // starts without a delay never gets one here.
                 let delay_ms = match self.settings.delay_ms {
                     0 => 0,
                     _ if longer_delay => 8_000,
@@ -460,7 +459,7 @@ impl World {
     }
 
     fn move_back(&mut self, max: usize) {
-        // The leader reads what is ready before the command gets its time, so some of it may be out of date.
+        // The leader reads the ready messages before the command is timestamped, so some may be out of date.
         let positions = self.sides[1].node.partition.peek_ready(QueueId(2), max);
         let ids: Vec<[u8; 16]> = positions.iter().map(|_| self.new_id()).collect();
         let moves = positions
@@ -530,7 +529,7 @@ impl World {
         }
     }
 
-    /// In the end every message that the model has can be received, in the same order.
+    /// Checks that every message left in the model can be received, in the same order.
     fn drain(&mut self) {
         for index in 0..2 {
             let mut at = self.at;
@@ -552,7 +551,7 @@ impl World {
 }
 
 impl Side {
-    /// Whether a receive that came now would find something.
+    /// Whether a receive would find a message now.
     fn serves(&self) -> bool {
         let view = self
             .node
@@ -574,12 +573,12 @@ fn run(fifo: bool, settings: &Settings, ops: &[Op]) {
 
 proptest! {
     #[test]
-    fn a_standard_queue_does_what_the_model_does(settings in settings(), ops in ops(false)) {
+    fn standard_queue_matches_the_model(settings in settings(), ops in ops(false)) {
         run(false, &settings, &ops);
     }
 
     #[test]
-    fn a_fifo_queue_does_what_the_model_does(settings in settings(), ops in ops(true)) {
+    fn fifo_queue_matches_the_model(settings in settings(), ops in ops(true)) {
         run(true, &settings, &ops);
     }
 }

@@ -1,4 +1,4 @@
-//! Measures the core: `cargo test --release -p levada-engine --test integration speed -- --ignored --nocapture`.
+//! Benchmarks the engine: `cargo test --release -p levada-engine --test integration speed -- --ignored --nocapture`.
 //!
 //! Prints times and asserts nothing about them, since machines differ.
 #![allow(missing_docs)]
@@ -159,7 +159,7 @@ impl Rig {
 
 #[test]
 #[ignore = "measures"]
-fn standard() {
+fn standard_queue_throughput() {
     let mut rig = Rig::new(false);
     rig.spent = Duration::ZERO;
     rig.send(20_000, 0);
@@ -180,7 +180,7 @@ fn standard() {
 
 #[test]
 #[ignore = "measures"]
-fn fifo() {
+fn fifo_queue_throughput() {
     let mut rig = Rig::new(true);
     rig.spent = Duration::ZERO;
     rig.send(20_000, 1_000);
@@ -198,7 +198,7 @@ fn fifo() {
 
 #[test]
 #[ignore = "measures"]
-fn fair() {
+fn fair_queue_throughput() {
     let mut rig = Rig::new(false);
     rig.spent = Duration::ZERO;
     rig.send(100_000, 1_000);

@@ -1,6 +1,6 @@
-//! Random commands on a queue on a stream of two shards, against a naive list of records: each record is received at
-//! least once, and not after it was acknowledged; it is hidden while it is claimed, becomes a dead letter when it
-//! should, and is gone when it expires.
+//! Compares a stream queue on two shards with a naive list of records, under random commands. Each record is received
+//! at least once and never after its acknowledgement, is hidden while claimed, is dead-lettered at the receive limit,
+//! and is removed when it expires.
 
 use levada_engine::proto::{self, DeleteResult, VisibilityResult, command, outcome};
 use levada_types::{QueueId, Timestamp};
@@ -30,7 +30,7 @@ enum Op {
     Acknowledge(usize),
     Change(usize, u64),
     Restore(usize),
-    /// The receives after which a record becomes a dead letter; 0: it never does.
+    /// Sets the receive limit; 0 disables dead-lettering.
     Configure(u32),
     Repeat,
 }
@@ -74,7 +74,7 @@ impl Record {
     }
 }
 
-/// A handle that a receive returned: (of a dead letter, log, position, generation).
+/// A handle that a receive returned: (is a dead letter, log, position, generation).
 type Handle = (bool, u64, u64, u32);
 
 struct World {
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Applies to the records what time and a new limit of receives change.
+    /// Updates the records for elapsed time and a changed receive limit.
     fn settle(&mut self) {
         let (at, max) = (self.at, self.count_max);
         self.records
@@ -219,7 +219,7 @@ impl World {
             assert_eq!(claimed.first_received_at, r.first);
             assert!(
                 r.hidden_until.is_none(),
-                "no record comes twice in one answer"
+                "no record is returned twice in one receive"
             );
             r.hidden_until = Some(at + hidden_ms);
             self.handles.push((dead, log, position, claimed.generation));
@@ -348,7 +348,7 @@ impl World {
             // Only the effects of the last command are known here.
             assert!(
                 is_of_several || self.node.woken(id) as usize >= new,
-                "who waits is woken"
+                "waiting receivers are woken"
             );
         }
         let ends = self.records.iter().filter(|r| !r.is_acknowledged);
@@ -369,12 +369,12 @@ fn receipt(log: u64, position: u64, generation: u32) -> proto::ReceiptRef {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
     #[test]
-    fn a_queue_on_a_stream_is_as_explained(count_max in 0..4_u32, ops in ops()) {
+    fn stream_queue_matches_the_model(count_max in 0..4_u32, ops in ops()) {
         let mut world = World::new(count_max);
         for op in &ops {
             world.step(op);
         }
-        // A client that goes on receiving gets all the rest.
+        // A client that continues to receive gets all remaining records.
         while !world.visible(false).is_empty() {
             world.receive(false, 10, Some(43_200_000));
         }

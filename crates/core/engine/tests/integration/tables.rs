@@ -1,6 +1,5 @@
-//! Random writes to a table with an index, against a map: the answer to each write, and what can then be read by key,
-//! by index, by pages and by segments. The partition is also checked against a copy that is restored after every
-//! proposal (see `support`).
+//! Compares an indexed table with a map, under random writes: the result of each write, and reads by key, index, page
+//! and segment. The partition is also compared with a copy that is restored after every proposal (see `support`).
 
 use std::collections::BTreeMap;
 
@@ -72,7 +71,7 @@ fn key_item((hash, range): Key) -> Item {
 enum Op {
     /// Puts a row with this owner, unless there is one with the key.
     Create(Key, Option<u8>),
-    /// Puts a row with this owner, in place of any other.
+    /// Puts a row with this owner, replacing any existing row.
     Put(Key, Option<u8>),
     /// Changes the owner from the first to the second, if it is the first.
     Steal(Key, u8, u8),
@@ -169,7 +168,7 @@ fn write(op: &Op) -> proto::ItemWrite {
 
 type Model = BTreeMap<Key, Item>;
 
-/// Carries out a write on the model; returns whether its condition held.
+/// Applies a write to the model, and returns whether its condition held.
 fn on_model(model: &mut Model, op: &Op) -> bool {
     match op {
         Op::Create(key, _) if model.contains_key(key) => return false,
@@ -315,7 +314,7 @@ fn t(ms: u64) -> Timestamp {
 
 proptest! {
     #[test]
-    fn a_table_is_a_map(
+    fn table_matches_the_model(
         ops in prop::collection::vec(prop::collection::vec(op(), 1..4), 1..40),
         rows_max in 1..6_u64,
         index_from in 0..20_usize,
@@ -363,7 +362,7 @@ proptest! {
 }
 
 #[test]
-fn a_token_is_used_once() {
+fn repeated_transaction_token_is_not_applied_again() {
     let mut node = Node::new(1);
     node.one(t(0), config(1, false));
     let count = |fingerprint: &'static str| {
@@ -387,7 +386,7 @@ fn a_token_is_used_once() {
 }
 
 #[test]
-fn an_old_configuration_is_told() {
+fn outdated_or_dropped_table_returns_misconfigured() {
     let mut node = Node::new(1);
     let ahead = |version| {
         let mut one = write(&Op::Count((0, 0)));

@@ -31,11 +31,11 @@ enum Op {
     Publish {
         group: u8,
         deduplication: u8,
-        /// For each queue the form that it gets; `None`: it does not get the message.
+        /// The variant that each queue gets; `None` if it does not get the message.
         forms: [Option<u8>; 3],
         large: bool,
     },
-    /// Ships up to `max` items to a partition. Without `settle` the source is not told that they arrived.
+    /// Ships up to `max` items to a partition. Without `settle`, the source gets no acknowledgement.
     Ship {
         to: u32,
         max: usize,
@@ -50,7 +50,7 @@ enum Op {
     Ask {
         everything: bool,
     },
-    /// Carries out steps of the latest replay, or of a new one if that is done.
+    /// Executes steps of the latest replay, or of a new one if that is done.
     Replay {
         steps: u8,
     },
@@ -87,22 +87,22 @@ struct World {
     version: u64,
     archive_ms: u64,
     archive: Vec<Kept>,
-    /// By deduplication id: when it was used, and the position that was answered.
+    /// By deduplication ID: when it was used, and the returned position.
     used: BTreeMap<u8, (u64, u64)>,
     /// By queue: the messages that it should get, in order, each with its group.
     expected: BTreeMap<u64, Vec<(Bytes, String)>>,
     positions: u64,
     bodies: u64,
-    /// The number of the latest replay that was requested, and where it begins; and the number of the latest one that
-    /// the part knows.
+    /// The number and start position of the latest requested replay, and the number of the latest replay that the topic
+    /// partition knows.
     asked: u64,
     begin_at: u64,
     begun: u64,
     /// The next position of the running replay; 0: its start is not set yet.
     replaying: Option<u64>,
-    /// Messages from this position on are left to the running replay.
+    /// Messages from this position on are deferred to the running replay.
     left_from: u64,
-    /// Positions that were left to a replay and that no replay has sent yet.
+    /// Positions that were deferred to a replay and not yet sent.
     owed: BTreeSet<u64>,
 }
 
@@ -360,7 +360,7 @@ impl World {
         assert_eq!(read, kept.collect::<Vec<_>>());
     }
 
-    /// The requested replay begins, perhaps in place of a running one. Sets what the part leaves to it.
+    /// Starts the requested replay, replacing a running one, and sets the first position that is deferred to it.
     fn begin(&mut self, next_position: u64) {
         self.left_from = match self.replaying {
             Some(next) => self.left_from.max(next),
@@ -370,7 +370,7 @@ impl World {
         self.replaying = Some(0);
     }
 
-    /// Carries out steps of a replay to the FIFO queue, with two messages in each.
+    /// Executes steps of a replay to the FIFO queue, with two messages in each.
     fn replay(&mut self, steps: u8) {
         if self.replaying.is_none() && self.begun == self.asked {
             self.asked += 1;
@@ -423,7 +423,7 @@ impl World {
             self.replay(10);
         }
         assert_eq!(self.owed, BTreeSet::new(), "nothing was forgotten");
-        // Without an archive only the outboxes keep anything in the log.
+        // Without an archive, only the outboxes retain records in the log.
         self.configure(0);
         for to in [1, 2] {
             self.ship(to, usize::MAX, true);
@@ -506,7 +506,7 @@ fn replayed(record: &proto::Record) -> proto::ReplayedMessage {
 
 proptest! {
     #[test]
-    fn everybody_gets_what_names_them_once_and_in_order(ops in ops()) {
+    fn each_destination_gets_its_messages_once_and_in_order(ops in ops()) {
         let mut world = World::new();
         for op in &ops {
             world.step(op);

@@ -1,7 +1,7 @@
 //! Measures the memory of topics in the catalog: `cargo test -p levada-engine --test integration topics_memory -- --ignored
 //! --nocapture`.
 //!
-//! Prints and asserts nothing, since allocators differ.
+//! Prints the results and asserts nothing, because allocators differ.
 #![allow(missing_docs)]
 #![allow(clippy::print_stdout, reason = "its output is the point")]
 #![allow(clippy::disallowed_types, reason = "it asks the machine")]
@@ -15,7 +15,7 @@ use levada_types::{PartitionId, Timestamp};
 
 const TOPICS: u64 = 100_000;
 const SUBSCRIPTIONS: u64 = 1_000_000;
-/// Commands of one proposal.
+/// The number of commands per proposal.
 const BATCH: u64 = 500;
 
 fn resident_bytes() -> usize {
@@ -76,7 +76,7 @@ fn subscription(n: u64) -> catalog::Kind {
 
 #[test]
 #[ignore = "takes a gigabyte"]
-fn a_million_subscriptions() {
+fn memory_usage_of_a_million_subscriptions() {
     let mut partition = Partition::new(PartitionId::CATALOG);
     let before = resident_bytes();
     for first in (0..TOPICS).step_by(BATCH as usize) {

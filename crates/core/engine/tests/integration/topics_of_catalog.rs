@@ -1,4 +1,4 @@
-//! Topics and subscriptions at random, against a naive model: a list of rows.
+//! Compares the catalog's topics and subscriptions with a naive list of rows, under random commands.
 
 use crate::support::Node;
 use levada_engine::Catalog;
@@ -91,8 +91,8 @@ impl World {
         let outcome::Kind::Catalog(outcome) = self.node.one(at, command) else {
             panic!("not the catalog");
         };
-        match outcome.kind.expect("an answer") {
-            catalog_outcome::Kind::Refusal(why) => Err(Refusal::try_from(why).expect("a refusal")),
+        match outcome.kind.expect("an outcome") {
+            catalog_outcome::Kind::Refusal(why) => Err(Refusal::try_from(why).expect("an error")),
             kind => Ok(kind),
         }
     }
@@ -405,7 +405,7 @@ fn outcome_of(row: &SubscriptionRow, existed: bool) -> catalog_outcome::Kind {
     })
 }
 
-/// Every page, one after the other.
+/// Concatenates all pages.
 fn all(page: impl Fn(u64) -> Vec<SubscriptionRow>) -> Vec<SubscriptionRow> {
     let mut found: Vec<SubscriptionRow> = Vec::new();
     loop {
@@ -419,7 +419,7 @@ fn all(page: impl Fn(u64) -> Vec<SubscriptionRow>) -> Vec<SubscriptionRow> {
 
 proptest! {
     #[test]
-    fn the_catalog_has_what_the_model_has(ops in ops()) {
+    fn catalog_matches_the_model(ops in ops()) {
         let mut world = World::new();
         for op in &ops {
             world.step(op);

@@ -1,8 +1,8 @@
-//! Golden transcripts: `transcripts/*.txt` are scripts of commands and times with what comes back.
+//! Golden transcripts: `transcripts/*.txt` are scripts of commands and times, with their expected output.
 //!
-//! A line that begins with two spaces is an answer, a line that begins with `#` a remark, any other a
-//! command; `script.rs` explains the commands where it reads them. `UPDATE=1 cargo test -p levada-engine
-//! --test integration transcripts` writes the answers anew: read the diff, it is the change in behaviour.
+//! A line that starts with two spaces is output, a line that starts with `#` is a comment, and any other line is a
+//! command. `script/mod.rs` documents the commands. `UPDATE=1 cargo test -p levada-engine --test integration
+//! transcripts` regenerates the output; review the diff, which shows the change in behaviour.
 
 use std::path::Path;
 

@@ -1,5 +1,6 @@
-//! Delivery queues: messages that are pushed to a subscription's endpoint wait in one. They are ordinary queues, except
-//! that no name leads to them. From format 6 on, a new subscription uses its implicit queue, which has no stored row.
+//! Delivery queues, which buffer the messages that are pushed to a subscription's endpoint. They are ordinary queues
+//! that cannot be looked up by name. From format 6 on, a new subscription uses its implicit queue, which has no stored
+//! row.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,14 +21,14 @@ impl Catalog {
         .into()
     }
 
-    /// The row of a queue. That of an implicit queue is derived from its subscription.
+    /// The row of a queue. For an implicit queue, the row is derived from its subscription.
     pub fn any_queue(&self, id: QueueId) -> Option<Cow<'_, QueueRow>> {
         self.queue(id)
             .map(Cow::Borrowed)
             .or_else(|| self.implicit_queue(id).map(Cow::Owned))
     }
 
-    /// An implicit queue belongs to the topic's owner, and has its parts in the topic's partitions.
+    /// An implicit queue belongs to the topic's owner, and is stored in the topic's partitions.
     pub(crate) fn implicit_queue(&self, id: QueueId) -> Option<QueueRow> {
         let subscription = self.subscription(id.subscription()?)?;
         let topic = self.topic(subscription.topic)?;
@@ -46,7 +47,7 @@ impl Catalog {
         })
     }
 
-    /// Creates a subscription's delivery queue; returns its number.
+    /// Creates a subscription's delivery queue, and returns its ID.
     pub(super) fn add_delivery_queue(
         &mut self,
         at: Timestamp,

@@ -1,9 +1,9 @@
-//! The catalog's commands on topics and subscriptions. A row is replaced as a whole, and only if it still has the
-//! version that the author of the change read. The catalog gives numbers and times.
+//! Catalog commands for topics and subscriptions. A row is replaced as a whole, and only if its version matches the one
+//! that the proposer read. The catalog assigns IDs and timestamps.
 //!
-//! Invariants: a name leads to at most one topic; a topic has at most one subscription of a protocol and an endpoint; a
-//! topic's version rises with every change of its row and of its subscriptions, and a subscription's is the topic's of
-//! its last change; a delivery queue lives as long as its subscription.
+//! Invariants: a name maps to at most one topic; a topic has at most one subscription per protocol and endpoint; a
+//! topic's version increases with every change to its row or its subscriptions; a subscription's version is the topic's
+//! version at its last change; a delivery queue lives as long as its subscription.
 
 mod delivery;
 mod subscription;
@@ -22,7 +22,7 @@ use crate::proto::{self, CatalogRefusal as Refusal, SubscriptionOutcome, TopicRo
 pub use subscription::Subscription;
 use subscription::{Index, owner_of};
 
-/// Subscriptions that one command drops at most, so that it has a bounded cost.
+/// Maximum number of subscriptions that one command drops, which bounds the command's cost.
 pub const SUBSCRIPTIONS_DROPPED_MAX: usize = 1_000;
 
 /// A topic and its subscriptions.
@@ -30,9 +30,9 @@ pub const SUBSCRIPTIONS_DROPPED_MAX: usize = 1_000;
 pub(super) struct Topic {
     pub(super) row: TopicRow,
     subscriptions: BTreeSet<u64>,
-    /// How many of them are not confirmed.
+    /// The number of unconfirmed subscriptions.
     pending: usize,
-    /// How many are confirmed and have no filter policy.
+    /// The number of confirmed subscriptions without a filter policy.
     unfiltered: usize,
 }
 
@@ -43,24 +43,24 @@ pub(super) struct Topics {
     by_name: BTreeMap<Name, u64>,
     pub(super) subscriptions: BTreeMap<u64, Arc<Subscription>>,
     index: Index,
-    /// Topics that were deleted and have subscriptions left.
+    /// Deleted topics that still have subscriptions.
     dropping: BTreeSet<u64>,
 }
 
 /// How many subscriptions a topic has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SubscriptionCounts {
-    /// Confirmed.
+    /// Confirmed subscriptions.
     pub confirmed: usize,
-    /// Not confirmed yet.
+    /// Subscriptions pending confirmation.
     pub pending: usize,
-    /// Deleted, ever.
+    /// Subscriptions deleted since the topic was created.
     pub deleted: u64,
 }
 
-/// Reads, for the gateway and the cluster.
+/// Read methods, used by the gateway and the cluster.
 impl Catalog {
-    /// A topic, by its number.
+    /// The topic with this ID.
     pub fn topic(&self, topic: u64) -> Option<&TopicRow> {
         let found = self.topics.rows.get(&topic)?;
         Some(&found.row).filter(|row| !row.dropped)
@@ -72,13 +72,13 @@ impl Catalog {
         self.topic(*id)
     }
 
-    /// Every topic, by number.
+    /// All topics, by ID.
     pub fn topics(&self) -> impl Iterator<Item = &TopicRow> {
         let rows = self.topics.rows.values().map(|topic| &topic.row);
         rows.filter(|row| !row.dropped)
     }
 
-    /// Up to `max` topics of an account in a region, in order of name, from the first one behind `after`.
+    /// Up to `max` topics of an account and region, in name order, starting after `after`.
     pub fn topics_after(
         &self,
         account: &str,
@@ -92,12 +92,12 @@ impl Catalog {
             .collect()
     }
 
-    /// Topics that were deleted and have subscriptions left, by number.
+    /// The IDs of deleted topics that still have subscriptions.
     pub fn topics_being_dropped(&self) -> impl Iterator<Item = u64> + '_ {
         self.topics.dropping.iter().copied()
     }
 
-    /// A topic's subscriptions, counted.
+    /// The subscription counts of a topic.
     pub fn subscription_counts(&self, topic: u64) -> SubscriptionCounts {
         let Some(topic) = self.topics.rows.get(&topic) else {
             return SubscriptionCounts::default();
@@ -117,13 +117,13 @@ impl Catalog {
             .map_or(0, |topic| topic.unfiltered)
     }
 
-    /// A subscription, by its number, unless its topic was deleted.
+    /// The subscription with this ID, unless its topic was deleted.
     pub fn subscription(&self, subscription: u64) -> Option<&Arc<Subscription>> {
         let found = self.topics.subscriptions.get(&subscription)?;
         self.topic(found.topic).map(|_| found)
     }
 
-    /// The topic's subscription of that protocol and endpoint.
+    /// The topic's subscription with this protocol and endpoint.
     pub fn subscription_of(
         &self,
         topic: u64,
@@ -137,12 +137,12 @@ impl Catalog {
         })
     }
 
-    /// The subscription that waits to be confirmed with this token.
+    /// The pending subscription with this confirmation token.
     pub fn subscription_by_token(&self, token: &[u8]) -> Option<&Arc<Subscription>> {
         self.subscription(self.topics.index.by_token(token)?)
     }
 
-    /// Up to `max` subscriptions of a topic, by number, from the first one behind `after`.
+    /// Up to `max` subscriptions of a topic, in ID order, starting after `after`.
     pub fn subscriptions_of_topic(
         &self,
         topic: u64,
@@ -154,8 +154,7 @@ impl Catalog {
         self.rows_of(numbers.into_iter().flatten(), max)
     }
 
-    /// Up to `max` subscriptions that an account owns in a region, to any topic, by number, from the first one behind
-    /// `after`.
+    /// Up to `max` subscriptions that an account owns in a region, to any topic, in ID order, starting after `after`.
     pub fn subscriptions_of_account(
         &self,
         account: &str,
@@ -168,7 +167,7 @@ impl Catalog {
         self.rows_of(numbers.into_iter().flatten(), max)
     }
 
-    /// Up to `max` subscriptions that are unconfirmed and were made before a time, the oldest first.
+    /// Up to `max` unconfirmed subscriptions that were created before `before`, oldest first.
     pub fn subscriptions_pending_since(
         &self,
         before: Timestamp,
@@ -177,7 +176,7 @@ impl Catalog {
         self.rows_of(self.topics.index.pending_since(before.as_millis()), max)
     }
 
-    /// Subscriptions that ever had a replay, by number; the part of their topic knows how far it has come.
+    /// The subscriptions that ever had a replay, in ID order. The topic partition tracks the replay's progress.
     pub fn subscriptions_replayed(&self) -> impl Iterator<Item = &Arc<Subscription>> {
         let numbers = self.topics.index.replayed();
         numbers.filter_map(|number| self.subscription(number))
@@ -242,8 +241,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Removes a topic, and up to `SUBSCRIPTIONS_DROPPED_MAX` of its subscriptions; for a topic that is removed
-    /// already, as many of those that are left. The partitions drop what the topic's parts hold.
+    /// Removes a topic and up to `SUBSCRIPTIONS_DROPPED_MAX` of its subscriptions. For a topic that is already removed,
+    /// removes the next batch of subscriptions. The partitions drop the topic's data.
     pub(super) fn drop_topic(
         &mut self,
         command: &proto::DropTopic,
@@ -284,7 +283,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Creates a subscription, returns the one that the topic has for this protocol and endpoint, or replaces a row.
+    /// Creates a subscription or replaces its row. Returns the existing one if the topic already has this protocol and
+    /// endpoint.
     pub(super) fn set_subscription(
         &mut self,
         at: Timestamp,
@@ -293,7 +293,7 @@ impl Catalog {
     ) -> Result<SubscriptionOutcome, Refusal> {
         let mut row = command.row.ok_or(Refusal::Unspecified)?;
         if !matches!(row.token.len(), 0 | 16) {
-            return Err(Refusal::Unspecified); // gateways make tokens of 16 bytes
+            return Err(Refusal::Unspecified); // gateways create 16-byte tokens
         }
         let replay_before;
         if command.if_version == 0 {
@@ -363,7 +363,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Raises a topic's version; returns the new one.
+    /// Increments a topic's version, and returns the new version.
     fn touch_topic(&mut self, topic: u64, effects: &mut Effects) -> u64 {
         effects.catalog_queues.push(QueueId(topic));
         let topic = self.topics.rows.get_mut(&topic);
@@ -428,7 +428,7 @@ impl Topics {
         }
     }
 
-    /// Inserts a subscription, or replaces it. Its topic must be there.
+    /// Inserts or replaces a subscription. Its topic must exist.
     fn insert_subscription(&mut self, row: Subscription) -> Result<(), Refusal> {
         let topic = self.rows.get_mut(&row.topic).ok_or(Refusal::NoSuchTopic)?;
         if let Some(old) = self.subscriptions.get(&row.number) {

@@ -1,5 +1,5 @@
-//! Subscriptions in a compact form, for a catalog with a million of them: strings without spare capacity, and indexes
-//! by number.
+//! A compact representation of subscriptions, so that the catalog can hold a million of them: strings have no spare
+//! capacity, and indexes store only IDs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,17 +11,17 @@ use crate::transfer::spread_of_position;
 /// One version of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
-    /// Its number, from the same counter as queues.
+    /// The subscription's ID, from the same sequence as queue IDs.
     pub number: u64,
     /// The topic's version at the subscription's last change.
     pub version: u64,
-    /// Its topic.
+    /// The ID of the topic.
     pub topic: u64,
-    /// When it was made, in milliseconds since the epoch.
+    /// The creation time, in milliseconds since the epoch.
     pub created_at: u64,
-    /// Its delivery queue; 0: it has none.
+    /// The ID of the delivery queue; 0 if there is none.
     pub queue: u64,
-    /// The topic's version at which its latest replay, or the end of one, was requested; 0: never.
+    /// The topic's version when a replay was last requested or stopped; 0 if never.
     pub replay: u64,
     /// The owner's account.
     pub account: Box<str>,
@@ -31,7 +31,7 @@ pub struct Subscription {
     pub endpoint: Box<str>,
     attributes: Box<[(Box<str>, Box<str>)]>,
     token: Option<Box<[u8; 16]>>,
-    /// Whether the request that confirmed it said who sent it.
+    /// Whether the confirmation request was authenticated.
     pub confirmed_by_owner: bool,
 }
 
@@ -56,7 +56,7 @@ impl Subscription {
         }
     }
 
-    /// The row that it came from.
+    /// Converts the subscription back to its catalog row.
     pub fn to_row(&self) -> SubscriptionRow {
         let token = self.token.as_ref();
         SubscriptionRow {
@@ -91,12 +91,13 @@ impl Subscription {
         Some(&found.1)
     }
 
-    /// The token that confirms it; `None` once it is confirmed.
+    /// The confirmation token; `None` once the subscription is confirmed.
     pub fn token(&self) -> Option<[u8; 16]> {
         self.token.as_deref().copied()
     }
 
-    /// The queue in which its undelivered messages wait. A subscribed SQS queue uses it only while it cannot accept them.
+    /// The queue that buffers undelivered messages. An SQS subscription uses it only while the subscribed queue cannot
+    /// accept them.
     pub fn backlog_queue(&self) -> QueueId {
         match self.queue {
             0 => QueueId::implicit(self.number),
@@ -104,7 +105,7 @@ impl Subscription {
         }
     }
 
-    /// Whether messages go to it.
+    /// Whether the subscription is confirmed, and therefore receives messages.
     pub fn is_confirmed(&self) -> bool {
         self.token.is_none()
     }
@@ -127,13 +128,13 @@ impl Subscription {
 pub(super) struct Index {
     /// By account and region.
     by_owner: BTreeMap<Box<str>, BTreeSet<u64>>,
-    /// (hash of topic, protocol and endpoint, number). Hashes may collide: the rows decide.
+    /// (hash of topic, protocol and endpoint; ID). Hashes may collide, so lookups also compare the rows.
     by_endpoint: BTreeSet<(u64, u64)>,
     /// Unconfirmed subscriptions by token.
     by_token: BTreeMap<[u8; 16], u64>,
-    /// Unconfirmed subscriptions, the oldest first: (creation time, number).
+    /// Unconfirmed subscriptions as (creation time, ID), oldest first.
     by_age: BTreeSet<(u64, u64)>,
-    /// Those that ever had a replay.
+    /// Subscriptions that ever had a replay.
     replayed: BTreeSet<u64>,
 }
 
@@ -181,7 +182,7 @@ impl Index {
         self.replayed.iter().copied()
     }
 
-    /// Subscriptions that are unconfirmed and were made before a time, the oldest first.
+    /// Unconfirmed subscriptions that were created before `before_ms`, oldest first.
     pub(super) fn pending_since(&self, before_ms: u64) -> impl Iterator<Item = u64> + '_ {
         let old = self.by_age.range(..(before_ms, 0));
         old.map(|(_, number)| *number)
@@ -204,9 +205,9 @@ pub(super) fn owner_of(account: &str, region: &str) -> Box<str> {
     [account, "/", region].concat().into()
 }
 
-/// No snapshot has these hashes, so another version may compute them differently.
+/// These hashes are not stored in snapshots, so another version may compute them differently.
 fn hash(topic: u64, protocol: &str, endpoint: &str) -> u64 {
-    // FNV-1a, as for message groups; 0xff is in no text.
+    // FNV-1a, as for message groups. The separator 0xff never occurs in UTF-8.
     let bytes = protocol.bytes().chain([0xff]).chain(endpoint.bytes());
     let fnv = bytes.fold(0xcbf2_9ce4_8422_2325 ^ topic, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)

@@ -1,4 +1,4 @@
-//! Topics and subscriptions in fixed steps; `tests/integration/topics_of_catalog.rs` has random ones.
+//! Example-based tests of topics and subscriptions. `tests/integration/topics_of_catalog.rs` has the property tests.
 
 use levada_types::PartitionId;
 
@@ -46,7 +46,7 @@ fn subscribe(catalog: &mut Catalog, topic: u64, endpoint: &str) -> SubscriptionO
 }
 
 #[test]
-fn a_topics_version_rises_with_its_subscriptions() {
+fn subscription_changes_increment_the_topic_version() {
     let mut catalog = Catalog::default();
     let topic = create(&mut catalog, "a").unwrap();
     assert_eq!((topic.topic, topic.version, topic.created_at), (1, 1, 7));
@@ -82,7 +82,7 @@ fn a_topics_version_rises_with_its_subscriptions() {
 }
 
 #[test]
-fn a_delivery_queue_is_seen_by_nobody_and_goes_with_its_subscription() {
+fn delivery_queue_is_hidden_and_removed_with_its_subscription() {
     let mut catalog = Catalog::default();
     create(&mut catalog, "a").unwrap();
     let row = subscribe(&mut catalog, 1, "x").row.unwrap();
@@ -106,7 +106,7 @@ fn a_delivery_queue_is_seen_by_nobody_and_goes_with_its_subscription() {
 }
 
 #[test]
-fn a_topic_with_many_subscriptions_goes_bit_by_bit() {
+fn topic_with_many_subscriptions_is_dropped_in_batches() {
     let mut catalog = Catalog::default();
     create(&mut catalog, "a").unwrap();
     for n in 0..=SUBSCRIPTIONS_DROPPED_MAX {
@@ -122,9 +122,9 @@ fn a_topic_with_many_subscriptions_goes_bit_by_bit() {
     assert_eq!(catalog.topics_being_dropped().collect::<Vec<_>>(), [1]);
     assert!(
         create(&mut catalog, "a").is_ok(),
-        "its name is free at once"
+        "the name can be reused immediately"
     );
-    // A catalog that is restored in between goes on dropping them.
+    // A catalog restored between two batches continues to drop subscriptions.
     let mut rows = crate::snapshot::Rows::default();
     catalog.encode(&mut rows);
     let mut back = Catalog::default();

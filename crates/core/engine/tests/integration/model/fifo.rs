@@ -20,7 +20,7 @@ struct Used {
     id: [u8; 16],
 }
 
-/// A receive attempt that was made.
+/// A past receive attempt.
 #[derive(Debug)]
 struct Attempt {
     id: u8,
@@ -38,7 +38,7 @@ pub(crate) struct Fifo {
     used: Vec<Used>,
     attempts: Vec<Attempt>,
     turns: Turns,
-    /// Places of the groups that were served and are free again.
+    /// The ranks of the groups that were served and are free again.
     places: BTreeMap<String, Place>,
 }
 
@@ -55,7 +55,7 @@ impl Fifo {
         }
     }
 
-    /// Position and id of the message, or of the one that it duplicates.
+    /// Returns the position and ID of the message, or of the message that it duplicates.
     pub(crate) fn send(
         &mut self,
         at: u64,
@@ -108,7 +108,7 @@ impl Fifo {
     }
 
     pub(crate) fn configure(&mut self, at: u64, settings: Settings) {
-        // A changed delay holds for waiting messages too.
+        // A changed delay also applies to waiting messages.
         for m in &mut self.messages {
             m.due = m.sent_at + settings.delay_ms;
         }
@@ -138,8 +138,8 @@ impl Fifo {
         first.is_some_and(|m| m.claim.is_none())
     }
 
-    /// Ends a message's claim: the message is gone, or waits again. If that frees its group, the other groups are
-    /// served first.
+    /// Ends a claim, and either removes or returns its message. If that frees the group, the other groups are served
+    /// first.
     fn end_claim(&mut self, position: u64, is_gone: bool) {
         let Some(index) = self.messages.iter().position(|m| m.position == position) else {
             return;
@@ -161,8 +161,8 @@ impl Fifo {
         }
     }
 
-    /// The message that is claimed next: the first of its group, if it is neither in flight nor delayed. Messages that
-    /// this receive has taken itself do not block their group. Groups take turns.
+    /// The next message to claim: the first of its group, unless it is in flight or delayed. Messages claimed by this
+    /// same receive do not block their group. Groups are served round-robin.
     fn next(&self, at: u64, taken: &[u64], group: Option<&str>) -> Option<usize> {
         let may_be_next = |m: &Message| {
             let first = self
@@ -197,7 +197,7 @@ impl Fifo {
         while got.claimed.len() < max {
             let next = self.next(at, &taken, group.as_deref());
             let Some(index) = next else {
-                // Nothing more of this group: go on to the next, or end.
+                // This group is exhausted: continue with the next, or stop.
                 if group.take().is_none() {
                     break;
                 }
@@ -240,7 +240,7 @@ impl Fifo {
         got
     }
 
-    /// Repeats an attempt, if it is younger than five minutes and its claims are all unchanged.
+    /// Retries an attempt, if it is less than five minutes old and all its claims are unchanged.
     fn repeat(&mut self, at: u64, ask: Ask) -> Option<Got> {
         let same = |a: &&Attempt| a.id == ask.attempt && at < a.first_at + WINDOW_MS;
         let attempt = self
@@ -275,7 +275,7 @@ impl Fifo {
         Some(got)
     }
 
-    /// A visibility timeout of 0 ends at once.
+    /// Immediately ends claims with a visibility timeout of 0.
     fn end_at_once(&mut self, got: &Got, visibility_ms: u64) {
         if visibility_ms == 0 {
             for m in &got.claimed {
@@ -284,7 +284,7 @@ impl Fifo {
         }
     }
 
-    /// Whether the receipt is valid: its claim is the current one, or the message is gone.
+    /// Returns whether the receipt is valid: it belongs to the current claim, or the message no longer exists.
     pub(crate) fn delete(&mut self, position: u64, generation: u32) -> bool {
         let Some(index) = self.messages.iter().position(|m| m.position == position) else {
             return true;
@@ -325,7 +325,7 @@ impl Fifo {
         self.used.clear();
     }
 
-    /// Takes a ready message out, for a move task: the first of its group, if the group is free.
+    /// Removes a ready message for a move task. It must be the first message of a free group.
     pub(crate) fn take(&mut self, at: u64, position: u64) -> Option<Message> {
         let index = self.messages.iter().position(|m| m.position == position)?;
         let group = self.messages[index].group.clone();

@@ -1,7 +1,7 @@
 //! Naive models of queues: a list of messages and nothing else.
 //!
-//! Every answer comes from looking at all messages, which is slow and hard to get wrong. The engine must give the same
-//! answers.
+//! Every result is computed by scanning all messages, which is slow but hard to get wrong. The engine must return the
+//! same results.
 
 mod fifo;
 mod standard;
@@ -24,7 +24,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Whether the next receive of the message would be one too many.
+    /// Whether another receive of the message would exceed the receive limit.
     fn is_used_up(&self, message: &Message) -> bool {
         let max = self.receive_count_max;
         max.is_some_and(|max| message.receive_count >= max)
@@ -38,19 +38,19 @@ pub(crate) struct Message {
     pub(crate) id: [u8; 16],
     pub(crate) group: String,
     pub(crate) sent_at: u64,
-    /// Before this time it is delayed.
+    /// The end of the message's delay.
     pub(crate) due: u64,
     pub(crate) receive_count: u32,
     pub(crate) first_received_at: u64,
     pub(crate) claim: Option<Claim>,
-    /// Standard queues: its place in the order of service.
+    /// Standard queues: the message's rank in the delivery order.
     pub(crate) place: Place,
 }
 
-/// A place in the order of service: the position behind which it is, and the turn among those with the same position.
+/// A rank in the delivery order: the position that it follows, and a sequence number that breaks ties.
 pub(crate) type Place = (u64, u64);
 
-/// Gives places to returned messages, once the partition's format has turns.
+/// Assigns ranks to returned messages, if the partition's format requeues them at the back.
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
     pub(crate) are_taken: bool,
@@ -58,7 +58,7 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// The place of a message that returns now; `None` by the rules of the first format.
+    /// The rank of a message that returns now; `None` in format 1.
     fn next(&mut self, last_position: u64) -> Option<Place> {
         self.last += 1;
         self.are_taken.then_some((last_position, self.last))
@@ -70,11 +70,11 @@ impl Turns {
 pub(crate) struct Claim {
     pub(crate) received_at: u64,
     pub(crate) visible_at: u64,
-    /// The attempt that made it, until the claim is changed.
+    /// The receive attempt that created the claim, until the claim is changed.
     pub(crate) attempt: u8,
 }
 
-/// The request of a receive.
+/// The parameters of a receive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ask {
     pub(crate) max: usize,
@@ -83,7 +83,7 @@ pub(crate) struct Ask {
     pub(crate) attempt: u8,
 }
 
-/// The answer to a receive.
+/// The result of a receive.
 #[derive(Debug, Default)]
 pub(crate) struct Got {
     pub(crate) claimed: Vec<Message>,
@@ -100,12 +100,12 @@ pub(crate) enum Changed {
     TooLong,
 }
 
-/// The time after which a message is not kept: `retention_ms` from the end of its second.
+/// When a message expires: `retention_ms` after the end of the second in which it was sent.
 fn expiry(message: &Message, retention_ms: u64) -> u64 {
     (message.sent_at / 1_000 + 1) * 1_000 + retention_ms
 }
 
-/// Messages whose claims have ended at `at`, in the order in which they did.
+/// The messages whose claims have ended by `at`, in the order in which they ended.
 fn ended(messages: &[Message], at: u64) -> Vec<u64> {
     let end = |m: &Message| Some((m.claim?.visible_at, m.position));
     let mut ended: Vec<_> = messages.iter().filter_map(end).collect();
@@ -128,7 +128,7 @@ fn counts(messages: &[Message], at: u64) -> (u64, u64, u64) {
     )
 }
 
-/// When time alone changes something next.
+/// The next time at which a claim, delay or retention ends.
 fn next_change(messages: &[Message], at: u64, retention_ms: u64) -> Option<u64> {
     let of = |m: &Message| match m.claim {
         Some(claim) => claim.visible_at.min(expiry(m, retention_ms)),

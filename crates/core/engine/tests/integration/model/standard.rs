@@ -34,7 +34,7 @@ impl Standard {
         self.add(id, group, at, due)
     }
 
-    /// A dead letter keeps its time of sending; a moved message counts as sent now. Neither is delayed.
+    /// A dead letter retains its send time, and a moved message counts as sent now. Neither is delayed.
     pub(crate) fn deliver(&mut self, at: u64, message: &Message, dead_letter: bool) {
         let sent_at = if dead_letter { message.sent_at } else { at };
         self.add(message.id, &message.group, sent_at, 0);
@@ -73,13 +73,12 @@ impl Standard {
         self.turns.are_taken = true;
     }
 
-    /// Returns a message from its claim: behind those that wait, or by the rules of the first format before all that
-    /// were never received.
+    /// Requeues a claimed message after the waiting messages or, in format 1, before all unreceived messages.
     fn return_message(&mut self, position: u64) {
         let place = self.turns.next(self.last_position).unwrap_or((0, 0));
         for m in self.messages.iter_mut().filter(|m| m.position == position) {
             m.claim = None;
-            // The next receive makes it a dead letter, whatever else waits.
+            // The next receive dead-letters it, regardless of the backlog.
             m.place = if self.settings.is_used_up(m) {
                 (0, 0)
             } else {
@@ -88,8 +87,7 @@ impl Standard {
         }
     }
 
-    /// The message that is served next: of the tenant with the fewest in flight, and of several such tenants the one
-    /// whose next message has the first place.
+    /// The next message of the tenant with the fewest in-flight messages. Ties go to the lowest rank.
     fn next(&self, at: u64, not_again: &[u64]) -> Option<usize> {
         let ready =
             |m: &&Message| m.claim.is_none() && m.due <= at && !not_again.contains(&m.position);
@@ -196,7 +194,7 @@ impl Standard {
         self.messages.clear();
     }
 
-    /// Takes a ready message out, for a move task.
+    /// Removes a ready message for a move task.
     pub(crate) fn take(&mut self, at: u64, position: u64) -> Option<Message> {
         let ready = |m: &Message| m.position == position && m.claim.is_none() && m.due <= at;
         let index = self.messages.iter().position(ready)?;

@@ -1,4 +1,4 @@
-//! Commands of any content in any order, and rows of any content: an answer, never a panic.
+//! Checks that arbitrary commands in any order, and arbitrary snapshot rows, never cause a panic.
 
 mod tables;
 mod topics;
@@ -13,7 +13,7 @@ use prost::Message;
 use tables::on_table;
 use topics::{on_topic, topics_of_catalog};
 
-/// Small numbers, which often refer to something, and extreme ones.
+/// Small numbers, which often match an existing ID, and extreme ones.
 fn number() -> BoxedStrategy<u64> {
     prop_oneof![
         6 => 0..5_u64,
@@ -437,7 +437,7 @@ fn command() -> BoxedStrategy<proto::Command> {
 
 fn proposal() -> BoxedStrategy<(u64, proto::Proposal)> {
     let commands = prop::collection::vec(command(), 0..6);
-    // Mostly the near future: after a time that is far ahead, time would stand still.
+    // Mostly the near future, because time never moves back after a large jump.
     let at = prop_oneof![30 => 0..400_000_u64, 1 => number()];
     (at, number(), number(), number(), commands)
         .prop_map(|(at, origin, sequence, answered_through, commands)| {
@@ -454,7 +454,7 @@ fn proposal() -> BoxedStrategy<(u64, proto::Proposal)> {
         .boxed()
 }
 
-/// A partition with a queue of each kind, a table and a topic, whose numbers are those that random commands use most.
+/// A partition with both queue types, a table and a topic, at the IDs that random commands use most.
 fn seeded(id: PartitionId) -> Partition {
     let mut partition = Partition::new(id);
     let configure = |queue, fifo| {
@@ -547,11 +547,11 @@ fn read(partition: &Partition) {
 
 proptest! {
     #[test]
-    fn whatever_is_proposed_is_answered(proposals in prop::collection::vec(proposal(), 1..40)) {
+    fn arbitrary_proposals_never_panic(proposals in prop::collection::vec(proposal(), 1..40)) {
         let id = PartitionId::CATALOG;
         let mut partition = seeded(id);
         for (at, proposal) in proposals {
-            // Decoded, as a proposal comes from the log.
+            // Round-trip through the encoding, as for a proposal from the log.
             let proposal = proto::Proposal::decode(&*proposal.encode_to_vec()).expect("encoded here");
             let at = partition.last_applied_at().plus_millis(at / 20);
             partition.apply(at, proposal, &mut Effects::default());
@@ -563,14 +563,14 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_are_no_trouble(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         if let Ok(proposal) = proto::Proposal::decode(&*bytes) {
             seeded(PartitionId::CATALOG).apply(Timestamp::ZERO, proposal, &mut Effects::default());
         }
     }
 
     #[test]
-    fn damaged_rows_are_refused_or_read(
+    fn restoring_corrupt_rows_never_panics(
         proposals in prop::collection::vec(proposal(), 1..20),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<prop::sample::Index>(), any::<u8>(), any::<bool>()), 1..4),
     ) {
@@ -590,7 +590,7 @@ proptest! {
             }
             *part = bytes.into();
         }
-        // Either result will do, as rows carry checksums where they are stored; but it must return.
+        // Either result is acceptable, because stored rows have checksums. The call must only return.
         let _ = Partition::restore(id, rows);
     }
 }

@@ -1,4 +1,4 @@
-//! Writes to tables, of any content.
+//! Generates arbitrary table commands.
 
 use levada_engine::proto::{self, command};
 use levada_types::AttributeValue;
@@ -22,7 +22,7 @@ fn path() -> BoxedStrategy<proto::AttributePath> {
         .boxed()
 }
 
-/// An encoded item of a key `a`, or of no key, or garbage.
+/// An encoded item with the key `a`, an item without a key, or garbage.
 fn item() -> BoxedStrategy<bytes::Bytes> {
     let value = || {
         prop_oneof![

@@ -1,4 +1,4 @@
-//! Publishing, replays, and the catalog's topics, of any content.
+//! Generates arbitrary publishes, replays and catalog commands for topics.
 
 use levada_engine::proto::{self, catalog, command};
 use proptest::prelude::*;

@@ -1,4 +1,4 @@
-//! The language of the transcripts: parses a command, applies it, and returns its answer as text.
+//! The transcript language: parses a command, applies it, and returns its output as text.
 //!
 //! ```text
 //! at 30s | at +500ms                     sets the clock, lets time pass in every partition
@@ -23,7 +23,7 @@
 //! p1 publish 9 BODY [to=QUEUE@PARTITION,...] [group=G] [dedup=D] [version=N]
 //! p1 replay 9 SUBSCRIPTION [number=N] [begin=P] [after=P] [through=P] [to=QUEUE@PARTITION at=P,P]
 //! p1 move 7 to 8@2 [max=10]              as a move task does it
-//! ship p1 p2 [lost]                      hands on an outbox; `lost`: the source does not hear of it
+//! ship p1 p2 [lost]                      ships an outbox; `lost`: the acknowledgement is lost
 //! ```
 //!
 //! Commands of the catalog are in `catalog.rs`. Messages have ids m1, m2, ... in order of sending.
@@ -43,7 +43,7 @@ use levada_types::{PartitionId, QueueId, Timestamp};
 use crate::support::Node;
 use times::{parse_ms, show_ms};
 
-/// Partitions with a common clock, which begins at 0 so that times are easy to read.
+/// Partitions with a shared clock, which starts at 0 so that times are easy to read.
 pub(crate) struct Script {
     at_ms: u64,
     nodes: BTreeMap<u32, Node>,
@@ -51,7 +51,7 @@ pub(crate) struct Script {
     versions: u64,
 }
 
-/// The words of a line: plain ones, and `key=value`.
+/// The words of a line: positional arguments and `key=value` pairs.
 struct Words<'a> {
     plain: Vec<&'a str>,
     named: BTreeMap<&'a str, &'a str>,
@@ -84,7 +84,7 @@ impl<'a> Words<'a> {
     }
 }
 
-/// 16 bytes made from a word, where the engine expects a hash.
+/// Derives 16 bytes from a word, where the engine expects a hash.
 fn hash(word: Option<&&str>) -> Bytes {
     let Some(word) = word else {
         return Bytes::new();
@@ -116,7 +116,7 @@ impl Script {
         }
     }
 
-    /// Runs one line; returns the lines of the answer.
+    /// Runs one line, and returns its output lines.
     pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
         let words = Words::new(line);
         match words.plain[..] {

@@ -1,5 +1,5 @@
-//! Commands on tables: the hash key is the attribute `key`, an index is by `owner`. Values are strings, or numbers if
-//! they are of digits.
+//! Commands on tables. The hash key is the attribute `key`, and the index is on `owner`. Values are strings, or numbers
+//! if they consist of digits.
 
 use levada_engine::proto::{
     self, WriteItemsOutcome, command, condition_step, item_write, operand, path_step, set_step,

@@ -8,7 +8,7 @@ const UNITS: [(&str, u64); 5] = [
     ("ms", 1),
 ];
 
-/// Milliseconds.
+/// Parses a time into milliseconds.
 pub(crate) fn parse_ms(text: &str) -> u64 {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
@@ -19,7 +19,7 @@ pub(crate) fn parse_ms(text: &str) -> u64 {
     number.parse::<u64>().expect("a number") * ms
 }
 
-/// Seconds, and milliseconds where it is not whole seconds.
+/// Formats a time as seconds, with milliseconds if it is not a whole number of seconds.
 pub(crate) fn show_ms(ms: u64) -> String {
     match ms % 1_000 {
         0 => format!("{}s", ms / 1_000),

@@ -1,4 +1,4 @@
-//! The random steps of `properties.rs`, and how often each comes.
+//! The random steps of `properties.rs`, and their weights.
 
 use proptest::prelude::*;
 
@@ -30,7 +30,7 @@ pub(crate) enum Op {
     Purge {
         dead: bool,
     },
-    /// Ships what waits in the outboxes. Without `settle` the sources are not told that it arrived.
+    /// Ships the pending outbox items. Without `settle`, the sources get no acknowledgement.
     Ship {
         settle: bool,
     },

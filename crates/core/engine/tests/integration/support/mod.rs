@@ -1,5 +1,5 @@
-//! A partition as a replica runs it: with a store for its blocks, and a second copy that is restored from a snapshot
-//! after each proposal and must not differ.
+//! Runs a partition as a replica would, with a block store. A shadow copy is restored from a snapshot after each
+//! proposal, and must stay identical.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use prost::Message;
 /// Blocks as a disk would hold them.
 type Blocks = BTreeMap<BlockRef, BTreeMap<u64, Bytes>>;
 
-/// One partition and what is kept for it outside.
+/// A partition, its shadow and its blocks.
 pub(crate) struct Node {
     pub(crate) id: PartitionId,
     pub(crate) partition: Partition,
@@ -24,7 +24,7 @@ pub(crate) struct Node {
     last: Option<(proto::Proposal, Vec<outcome::Kind>)>,
 }
 
-/// The lane that all proposals come from.
+/// The proposer ID of all proposals.
 const ORIGIN: u64 = 77;
 
 impl Node {
@@ -46,7 +46,8 @@ impl Node {
         self.apply(at, vec![kind]).remove(0)
     }
 
-    /// Confirms the held claims of the last receive, as a node does that delivers them. Retains the receive's wake-ups.
+    /// Confirms the held claims of the last receive, as a node does after delivering them. Retains the receive's
+    /// wake-ups.
     pub(crate) fn confirm(&mut self, at: Timestamp, received: &proto::ReceiveOutcome) {
         let held = received.claimed.iter().filter(|c| c.hold.is_some());
         let claims = held.map(|claimed| proto::ClaimResolution {
@@ -106,7 +107,7 @@ impl Node {
         let rows = self.partition.snapshot();
         assert_eq!(rows, self.shadow.snapshot(), "and the same rows");
         assert!(rows.is_sorted(), "rows are sorted");
-        self.shadow = Partition::restore(self.id, rows).expect("own rows");
+        self.shadow = Partition::restore(self.id, rows).expect("a valid snapshot");
         self.keep_blocks();
         outcomes
             .into_iter()
@@ -114,12 +115,12 @@ impl Node {
             .collect()
     }
 
-    /// Sends the last proposal once more: the answers are the same and nothing changes.
+    /// Retries the last proposal, and checks that the outcomes are the same and the state is unchanged.
     pub(crate) fn repeat_last(&mut self, at: Timestamp) {
         let Some((proposal, outcomes)) = self.last.take() else {
             return;
         };
-        // Advances time first, so that what it changes is not taken for an effect of the proposal.
+        // Advances time first, so that its effects are not attributed to the proposal.
         self.propose(at, proto::Proposal::default());
         let before = self.partition.snapshot();
         let again = self.propose(at, proposal.clone());
@@ -130,7 +131,7 @@ impl Node {
             strip(&outcomes),
             "a repeated proposal has its old answers"
         );
-        // Only the row of the lane may change: it has the time of the lane's last proposal.
+        // Only the proposer's row may change, because it has the time of the last proposal.
         let lane = |row: &&(Bytes, Bytes)| row.0.first() != Some(&0x02);
         let after = self.partition.snapshot();
         assert!(
@@ -162,7 +163,7 @@ impl Node {
         );
     }
 
-    /// The record at a position, wherever it is.
+    /// The record at a position, from memory or from a block.
     pub(crate) fn record(&self, queue: u64, position: u64) -> Option<Record> {
         match self.partition.locate(QueueId(queue), position)? {
             Location::Tail(record) => Some(record),
@@ -181,7 +182,7 @@ impl Node {
             .collect()
     }
 
-    /// The items that wait for `to`, with the records that are shipped.
+    /// The pending outbox items for `to`, with their records.
     pub(crate) fn outbox(&self, to: PartitionId) -> Vec<proto::TransferItem> {
         self.shipment(to, 0, usize::MAX).into_command().items
     }
@@ -191,14 +192,14 @@ impl Node {
         let mut shipment = Shipment::from(self.id);
         for item in self.partition.outbox_after(to, after, max) {
             let record = self.record(item.from_queue.0, item.position);
-            assert!(record.is_some(), "what waits in an outbox is kept");
+            assert!(record.is_some(), "an outbox item's record is retained");
             let record = record.filter(|_| !shipment.has(&item));
             shipment.add(item, record);
         }
         shipment
     }
 
-    /// How many messages of a queue became claimable by what was applied last.
+    /// The number of a queue's messages that the last proposal made claimable.
     pub(crate) fn woken(&self, queue: u64) -> u32 {
         self.effects
             .wake

@@ -1,7 +1,7 @@
-//! Compiles `levada/v1/*.proto` into the crates that speak them. Developers run it, by `cargo xtask fix`.
+//! Generates the Rust code for `levada/v1/*.proto` in the crates that use it. Run it with `cargo xtask fix`.
 //!
-//! What it writes is committed: who builds a broker needs neither `protoc` nor the crates that stand in for it. A test here
-//! fails while the two differ.
+//! The generated code is committed, so building the broker needs neither `protoc` nor a protobuf compiler crate. A test
+//! here fails if the committed code is out of date.
 
 use std::error::Error;
 use std::fs;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use prost_build::Config;
 
-/// Crates with generated code, as they are called under `crates/`.
+/// The crates with generated code, as paths under `crates/`.
 const CRATES: [&str; 4] = ["core/engine", "core/rpc", "core/replica", "core/router"];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -17,7 +17,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     compile(|name| crates.join(name).join("generated"))
 }
 
-/// Writes each crate's code into the directory that `directory_of` names for it.
+/// Writes each crate's code into the directory that `directory_of` returns for it.
 fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>> {
     let [engine, rpc, replica, router] = CRATES.map(directory_of);
     for directory in [&engine, &rpc, &replica, &router] {
@@ -28,7 +28,7 @@ fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>>
     Config::new()
         .bytes(["."])
         .btree_map(["."])
-        // These are several times as large as the others, and every send would be moved about at their size.
+        // These variants are several times larger than the others, and would otherwise increase the size of every send.
         .boxed(".levada.v1.Command.kind.catalog")
         .boxed(".levada.v1.Outcome.kind.catalog")
         .boxed(".levada.v1.StreamRow.table")
@@ -45,7 +45,7 @@ fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>>
         .out_dir(&replica)
         .compile_fds(read("raft")?)?;
     let mut files = read("cluster")?;
-    // The commands of the log are the engine's.
+    // The types of the log's commands are generated in the engine crate.
     files
         .file
         .retain(|file| file.package() == "levada.v1.cluster");
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_committed_code_is_what_the_files_say() {
+    fn committed_code_matches_the_proto_files() {
         let scratch = tempfile::tempdir().unwrap();
         compile(|name| scratch.path().join(name)).unwrap();
         for name in CRATES {
@@ -83,7 +83,7 @@ mod tests {
                     .join(file.file_name());
                 assert!(
                     fs::read(&committed).is_ok_and(|code| code == fs::read(file.path()).unwrap()),
-                    "{} is not what proto/ says: run `cargo xtask fix`",
+                    "{} is out of date with proto/: run `cargo xtask fix`",
                     committed.display()
                 );
             }

@@ -1,5 +1,5 @@
-//! Answers requests of other nodes: the router's own here, the rest by the handlers in [`crate::Duties`] that the
-//! crates above registered.
+//! Handles requests from other nodes. The router serves its own methods here, and dispatches the rest to the handlers
+//! that higher-level crates registered in [`crate::Hooks`].
 
 use bytes::Bytes;
 use levada_engine::read_proposal;
@@ -14,14 +14,14 @@ use crate::proposer::{EncodedProposal, propose_at_leader};
 use crate::{Question, Router, leader_gossip, proto, scrub};
 
 impl Router {
-    /// Answers a request of another node, or of this one where it leads the partition.
+    /// Handles a request from another node, or from this node if it leads the partition.
     ///
     /// # Errors
-    /// The refusal to send to the caller.
+    /// The error to return to the caller.
     #[boxed]
     pub async fn answer(&self, question: Question) -> Result<Bytes, RemoteError> {
         match question.method {
-            // The hot path: every send that a node other than the leader has taken.
+            // The hot path: every send that arrives at a node other than the leader.
             method::PROPOSE => propose(self, question).await,
             method::FETCH_BLOCK => fetch_block(self, question).await,
             method::BLOCK_COUNTS => crate::full_disk::answer_block_counts(self, question).await,
@@ -45,8 +45,8 @@ async fn propose(router: &Router, question: Question) -> Result<Bytes, RemoteErr
             format!("this node has no replica of {partition}"),
         )
     })?;
-    // Checked before it is logged: an entry of a newer version that this one can't read would end every replica of this
-    // version.
+    // Validate before appending: an entry from a newer version that this version cannot decode would abort every
+    // replica that runs this version.
     read_proposal(request.proposal.clone()).map_err(malformed)?;
     let encoded = EncodedProposal {
         proposal: request.proposal,
@@ -70,7 +70,8 @@ async fn propose(router: &Router, question: Question) -> Result<Bytes, RemoteErr
     }
 }
 
-/// A member that takes part in nothing, as its directory is damaged, asks whether there is a majority without it.
+/// Catches up with the catalog's leader, which also proves that a majority is available. A member with a damaged data
+/// directory uses this to check that the cluster works without it.
 async fn spare(router: &Router) -> Result<Bytes, RemoteError> {
     match router.catch_up_catalog().await {
         Ok(()) => Ok(Bytes::new()),
@@ -81,7 +82,7 @@ async fn spare(router: &Router) -> Result<Bytes, RemoteError> {
     }
 }
 
-/// Sends a block to a peer whose own copy is damaged: blocks are the same on every replica.
+/// Sends a block to a peer whose local block is damaged. Blocks have the same live records on every replica.
 async fn fetch_block(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
     let request = proto::FetchBlockRequest::decode(question.body).map_err(malformed)?;
     let id = BlockId {

@@ -1,9 +1,9 @@
-//! Placement, by this node's copy of the catalog: which members should have a copy of a partition, which of them should
+//! Placement according to the local catalog: which members should have a replica of a partition, which of them should
 //! lead it, and which partitions a new queue, topic, shard or table gets.
 //!
-//! In a cluster of up to [`COPIES`] members each has a copy of every partition, and the catalog has no rows for that.
-//! With more members, or with partitions that were added, the catalog has a row for each partition. The catalog itself
-//! is on every member: up to [`CATALOG_VOTERS_MAX`] vote, the rest are learners.
+//! In a cluster of up to [`REPLICATION_FACTOR`] members, each member has a replica of every partition, and the catalog
+//! has no placement rows. With more members, or after partitions were added, the catalog has a row for each partition.
+//! The catalog itself is replicated to every member: up to [`CATALOG_VOTERS_MAX`] are voters, the rest are learners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use levada_types::{NodeId, PartitionId};
 use crate::{Route, Router};
 
 impl Router {
-    /// Whether this node should have a copy; None if the catalog does not say yet.
+    /// Whether this node should have a replica of the partition; `None` if the catalog has no placement for it yet.
     pub fn is_assigned(&self, partition: PartitionId) -> Option<bool> {
         if partition == PartitionId::CATALOG {
             return Some(true);
@@ -31,7 +31,7 @@ impl Router {
         })
     }
 
-    /// Whether every partition should have a copy here, and has.
+    /// Whether this node has a replica of every partition, and is supposed to retain all of them.
     pub fn has_all(&self) -> bool {
         let routes = self.routes();
         routes.iter().all(|route| {
@@ -39,7 +39,7 @@ impl Router {
         })
     }
 
-    /// The members that should have a copy of the partition.
+    /// The members that should have a replica of the partition.
     pub fn set_of(&self, partition: PartitionId) -> Vec<NodeId> {
         let named = self.catalog().nodes_of(partition);
         named.unwrap_or_else(|| self.members().all().into_keys().collect())
@@ -58,7 +58,7 @@ impl Router {
         }
     }
 
-    /// Who should vote in a partition's group. `members` are the catalog's.
+    /// The nodes that should be voters in a partition's Raft group. `members` are the members listed in the catalog.
     pub fn should_vote(&self, partition: PartitionId, members: &BTreeMap<NodeId, String>) -> Vote {
         let max = if partition == PartitionId::CATALOG {
             CATALOG_VOTERS_MAX
@@ -79,13 +79,13 @@ impl Router {
         }
     }
 
-    /// The node that should lead the partition when all is well.
+    /// The node that should lead the partition in a healthy cluster.
     pub fn preferred_leader(&self, partition: PartitionId) -> Option<NodeId> {
         let wish = self.catalog().read(|c| c.wanted_leader(partition));
         self.leader_by(wish, partition)
     }
 
-    /// As [`Self::preferred_leader`], but without an operator's wish.
+    /// Like [`Self::preferred_leader`], but ignores a leader that an operator has chosen.
     pub fn leader_in_turn(&self, partition: PartitionId) -> Option<NodeId> {
         self.leader_by(None, partition)
     }
@@ -100,8 +100,8 @@ impl Router {
         preferred_leader(&members, &self.passive(), wish, partition)
     }
 
-    /// Members that should lead nothing: an operator drains or removes them, their clocks are skewed, their
-    /// disks are stalled or full, or they are isolated.
+    /// Members that should not lead any partition: those that are being drained or removed, have a skewed clock, have a
+    /// stalled or full disk, or are isolated.
     pub fn passive(&self) -> BTreeSet<NodeId> {
         let mut passive = self.members().skewed();
         passive.extend(self.members().stalled());
@@ -114,7 +114,7 @@ impl Router {
         passive
     }
 
-    /// The nearest of some partitions: a healthy one that this node leads, else any healthy one.
+    /// The nearest of the given partitions: a healthy one that this node leads, else any healthy one, else the first.
     pub fn nearest(&self, parts: &[PartitionId]) -> Option<PartitionId> {
         if let [only] = parts {
             return Some(*only);
@@ -129,8 +129,8 @@ impl Router {
             .copied()
     }
 
-    /// Partitions that new queues, topics, shards and tables may use: all but the catalog and those whose groups are
-    /// still being made.
+    /// Partitions that new queues, topics, shards and tables may use: all except the catalog and those whose Raft
+    /// groups are still being created.
     pub fn open_partitions(&self) -> Vec<PartitionId> {
         let routes = self.routes();
         self.catalog().read(|catalog| {
@@ -164,7 +164,7 @@ impl Router {
         choose_parts(&open, parts, name)
     }
 
-    /// The partitions to add to `parts` so that every member leads one, as far as there are enough partitions.
+    /// The partitions to add to `partitions` so that every member leads one of them, provided that there are enough.
     pub fn missing_parts(&self, parts: &[u32]) -> Vec<u32> {
         let mut leaders: BTreeSet<_> = parts
             .iter()
@@ -184,9 +184,9 @@ impl Router {
         open.into_iter().map(|part| part.0).collect()
     }
 
-    /// A partition for each of `count` new shards or tables: those with the fewest parts first.
+    /// Chooses a partition for each of `count` new shards or tables, preferring those with the fewest resources.
     pub fn place_shards(&self, count: usize) -> Vec<u32> {
-        // Called before the catalog is read: it reads the catalog, too, whose lock must not be taken twice.
+        // This also reads the catalog, so it must be called outside `read` below: the lock is not reentrant.
         let open = self.open_partitions();
         let mut parts: Vec<(usize, u32)> = self.catalog().read(|catalog| {
             let open = open.iter();

@@ -1,6 +1,6 @@
-//! Work that is done once for the whole cluster: by the node that leads the catalog, in rounds.
+//! A loop for cluster-wide work that only the catalog's leader performs.
 //!
-//! Every node runs the loop, so that the next leader continues where one was interrupted.
+//! Every node runs the loop, so that a new leader continues the work of an interrupted one.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::Router;
 
-/// When the next round is due.
+/// Schedules the iterations of a loop whose work only the catalog's leader performs.
 pub struct CatalogRounds {
     router: Router,
     changes: watch::Receiver<u64>,
@@ -17,7 +17,7 @@ pub struct CatalogRounds {
 }
 
 impl Router {
-    /// Rounds of some work.
+    /// Creates the schedule for one such loop.
     pub fn catalog_rounds(&self) -> CatalogRounds {
         CatalogRounds {
             router: self.clone(),
@@ -28,15 +28,15 @@ impl Router {
 }
 
 impl CatalogRounds {
-    /// Begins a round; what changes from now on begins the next one. Returns whether this node leads the catalog, and so is to do
-    /// the work.
+    /// Starts an iteration; any later change triggers the next one. Returns whether this node leads the catalog, and
+    /// should therefore do the work.
     pub fn begin(&mut self) -> bool {
         self.changes.mark_unchanged();
         self.led.mark_unchanged();
         self.router.catalog().group().leader() == Some(self.router.node())
     }
 
-    /// Waits until the catalog or its leader changes, for so long at most.
+    /// Waits until the catalog or its leader changes, or until `timeout` expires.
     #[boxed]
     pub async fn next(&mut self, pause_max: Duration) {
         tokio::select! {

@@ -1,7 +1,7 @@
-//! The guard that releases claimed messages unless they are handed over to a consumer (ADR 84).
+//! The guard that releases claimed messages unless they are delivered to a consumer (ADR 84).
 //!
-//! A lane creates the guard as soon as it knows the result of a receive, and passes it on with that result. Dropping a
-//! future, a channel or a response anywhere on the way to the consumer therefore releases the messages.
+//! A proposal queue creates the guard as soon as it knows the result of a receive, and returns it with that result.
+//! Dropping a future, a channel or a response anywhere on the way to the consumer therefore releases the messages.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ impl ClaimGuard {
         let _ = Box::pin(tokio::time::timeout(CONFIRMATION_WAIT_MAX, applied)).await;
     }
 
-    /// Resolves one claim at once. `log` is the shard's log for a queue on a stream, and otherwise 0.
+    /// Resolves one claim immediately. `log` is the shard's log for a queue on a stream, and otherwise 0.
     pub fn resolve(&mut self, log: u64, position: u64, resolution: Resolution) {
         let Some((resolver, rest)) = &mut self.0 else {
             return;

@@ -1,6 +1,6 @@
 //! Rewrites blocks without their deleted messages and blobs, so that a few remaining ones do not retain a whole backlog's space.
 //!
-//! Each node compacts its own blocks. A block keeps its ID, and every version of it has all records that are still live.
+//! Each node compacts its own blocks. A block retains its ID, and every version of it has all records that are still live.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,9 +21,9 @@ use crate::Router;
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The interval while disk space is low.
 const URGENT_INTERVAL: Duration = Duration::from_secs(1);
-/// Blocks that one round reads: about 500 MiB.
+/// The maximum number of blocks that one pass reads: about 500 MiB.
 const ROUND_BLOCKS_MAX: usize = 2_048;
-/// Bytes that one round writes before any space is released.
+/// The maximum number of bytes that one pass writes before any space is released.
 const ROUND_BYTES_MAX: u64 = 32 << 20;
 
 /// A stored block with deleted records. Compacting in this order empties one segment after another.
@@ -43,7 +43,7 @@ impl Candidate {
 
 /// Runs until the node stops.
 pub async fn compact_blocks(router: Router) {
-    // The candidates of the last round, and the pressure at which compacting each was found not to be worthwhile.
+    // The candidates of the last pass, and the pressure at which compacting each was found not to be worthwhile.
     let mut previous = BTreeMap::<Candidate, Option<Pressure>>::new();
     let mut last_round = Instant::now();
     loop {
@@ -74,7 +74,7 @@ pub async fn compact_blocks(router: Router) {
     }
 }
 
-/// The bytes that a round may write now.
+/// The number of bytes that a pass may write, given the current free space.
 pub(crate) fn round_bytes_max(router: &Router) -> u64 {
     ROUND_BYTES_MAX.min(router.spare_bytes() / 2)
 }
@@ -102,8 +102,8 @@ fn candidates(router: &Router, pressure: Pressure) -> BTreeSet<Candidate> {
     candidates
 }
 
-/// Returns the bytes written, which are 0 if too few would be freed. A damaged block is left for its next reader, who
-/// repairs it.
+/// Returns the bytes written, which are 0 if too few would be freed. A damaged block is skipped; the next read repairs
+/// it.
 async fn compact(router: &Router, candidate: Candidate, pressure: Pressure) -> Option<u64> {
     let (group, block) = (
         router.replicas().group(candidate.partition)?,
@@ -138,7 +138,7 @@ pub(crate) fn total_bytes(records: &[(u64, Bytes)]) -> u64 {
 
 pub(crate) async fn release_old_copies(router: &Router) {
     let store = router.records().blocks.clone();
-    // A failed sync ends the process.
+    // A failed sync aborts the process.
     let _ = router
         .records()
         .blocking

@@ -1,5 +1,5 @@
-//! Makes a partition agree with the catalog: the queues, shards, tables and topics in it, all known by number, are
-//! configured as their rows say, and deleted ones are dropped.
+//! Reconciles a partition with the catalog: configures its queues, shards, tables and topics according to their catalog
+//! rows, and drops deleted ones.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,8 @@ use crate::{RouteError, Router};
 const CORRECTIONS_IN_FLIGHT_MAX: usize = 64;
 
 impl Router {
-    /// At the leader: compares the partition with the catalog, in full or where the catalog has changed, and corrects
-    /// it. Returns false if a correction failed.
+    /// On the leader: reconciles the partition with the catalog, either fully or only for the changed resources.
+    /// Returns false if a correction failed.
     #[boxed]
     pub async fn bring_up(&self, group: &Group, pending: &Pending) -> bool {
         let numbers = if pending.all {
@@ -37,7 +37,7 @@ impl Router {
         done
     }
 
-    /// The numbers of all that has a part in this partition, by the catalog or by the partition itself.
+    /// The IDs of all resources in this partition, according to either the catalog or the partition itself.
     fn all_numbers(&self, group: &Group) -> BTreeSet<LogId> {
         let here = group.read(|partition| partition.numbers());
         let mut numbers = self
@@ -57,10 +57,10 @@ impl Router {
         }
     }
 
-    /// Configures one number in a partition as the catalog says, whatever version the partition has.
+    /// Configures one resource in a partition from its catalog row, regardless of the version that the partition has.
     ///
     /// # Errors
-    /// [`RouteError::NoSuchQueue`] if nothing has the number.
+    /// [`RouteError::NoSuchQueue`] if no resource has this ID.
     #[boxed]
     pub async fn configure(
         &self,

@@ -1,11 +1,11 @@
 //! Counts the records that expired or were discarded before they were delivered.
 //!
-//! `/metrics` and `levada doctor` report these counts. They are kept in memory and start at zero when a node starts.
+//! `/metrics` and `levada doctor` report these counts. They are stored only in memory, and reset when a node restarts.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Counters that name their resource. Further resources share [`OTHER_RESOURCES`].
+/// The maximum number of per-resource counters. Further resources share [`OTHER_RESOURCES`].
 const COUNTERS_MAX: usize = 1_000;
 /// An account's limit once half of the counters are used, so that one account cannot take them all.
 const ACCOUNT_COUNTERS_MIN: usize = 10;
@@ -47,11 +47,11 @@ pub struct Dropped {
     pub service: &'static str,
     /// The resource's ARN.
     pub resource: String,
-    /// Why they were discarded.
+    /// Why the records were discarded.
     pub reason: DropReason,
-    /// How many since the node started.
+    /// The number of records since the node started.
     pub count: u64,
-    /// When the latest was discarded, in milliseconds since the epoch.
+    /// When the latest record was discarded, in milliseconds since the epoch.
     pub last_at_ms: u64,
 }
 

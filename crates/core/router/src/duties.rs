@@ -1,8 +1,8 @@
-//! What the crates above have every node do for them: answer requests of other nodes, run tasks for each copy, and
-//! react to what a copy has applied.
+//! Hooks that higher-level crates install on every node: handlers for peer requests, tasks that run for each replica,
+//! and watchers of applied entries.
 //!
-//! Each crate registers its own when a node is put together, so that the router depends on none of them. Nothing in
-//! here may hold a [`Router`], which owns it: neither would ever be dropped.
+//! Each crate registers its hooks at startup, so that the router depends on none of these crates. A hook must not hold
+//! a [`Router`]: the router owns the hooks, so that would be a reference cycle.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,27 +16,27 @@ use levada_types::{NodeId, PartitionId, QueueId};
 
 use crate::Router;
 
-/// A request of another node, or of this one where it leads the partition itself.
+/// A request from another node, or from this node if it leads the partition itself.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// Who asks.
+    /// The calling node.
     pub from: NodeId,
-    /// The kind of request, by its number in [`crate::method`].
+    /// The RPC method: one of the constants in [`crate::method`].
     pub method: u32,
-    /// The partition that it is about.
+    /// The target partition.
     pub partition: PartitionId,
     /// The encoded request.
     pub body: Bytes,
 }
 
-/// Answers one kind of request.
+/// Handles the requests of one RPC method.
 pub type Answer =
     Box<dyn Fn(Router, Question) -> BoxFuture<'static, Result<Bytes, RemoteError>> + Send + Sync>;
 
-/// Runs as long as the node has its copy of a partition.
+/// A task that runs as long as the node has a replica of a partition.
 pub type CopyTask = Box<dyn Fn(Router, Arc<Group>) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// Notified of what this node's copies have applied. Called between two entries: it must be quick.
+/// Receives events from this node's replicas. Its methods are called between log entries, so they must return quickly.
 pub trait Watcher: Send + Sync {
     /// Messages of a queue became claimable in a partition that this node leads.
     fn claimable(&self, _router: &Router, _queue: QueueId, _partition: PartitionId) {}
@@ -47,7 +47,7 @@ pub trait Watcher: Send + Sync {
     /// Traced messages entered queues in a partition that this node leads.
     fn arrived(&self, _partition: PartitionId, _arrivals: &[Arrival]) {}
 
-    /// This node has begun to lead a partition.
+    /// This node has become the leader of a partition.
     fn taken_over(&self, _router: &Router, _group: &Group) {}
 
     /// The catalog has changed.
@@ -57,25 +57,25 @@ pub trait Watcher: Send + Sync {
 /// Which rows of the catalog have changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CatalogChange {
-    /// The members, or possibly everything.
+    /// The members have changed, or possibly the whole catalog.
     pub members: bool,
-    /// The placement of copies.
+    /// The replica placement has changed.
     pub placement: bool,
 }
 
-/// All duties of one crate, or of a node.
+/// All hooks of one crate, or of a node.
 #[derive(Default)]
 pub struct Duties {
-    /// Answers by method.
+    /// Request handlers by RPC method.
     pub answers: BTreeMap<u32, Answer>,
-    /// Run beside each copy that this node has.
+    /// Tasks that run for each local replica.
     pub beside_copies: Vec<CopyTask>,
-    /// Notified in this order.
+    /// Watchers, in the order in which they are notified.
     pub watchers: Vec<Arc<dyn Watcher>>,
 }
 
 impl Duties {
-    /// Registers how a method is answered; `answer` gets the `state` of the crate that registers it.
+    /// Registers the handler of an RPC method. `handler` receives the `state` of the registering crate.
     pub fn answer<S, F>(
         &mut self,
         method: u32,
@@ -91,7 +91,7 @@ impl Duties {
         self.answers.insert(method, answer);
     }
 
-    /// Adds the duties of another crate.
+    /// Adds the hooks of another crate.
     pub fn extend(&mut self, other: Self) {
         self.answers.extend(other.answers);
         self.beside_copies.extend(other.beside_copies);

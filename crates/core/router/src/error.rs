@@ -1,22 +1,22 @@
-//! Why the cluster could not carry out a request. The gateway gives each its AWS code.
+//! Errors of requests to the cluster. The gateway maps each to an AWS error code.
 
 use levada_types::AccountId;
 use thiserror::Error;
 
-/// A request that was not carried out, or whose outcome is not known.
+/// A request failed, or its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RouteError {
-    /// No leader of the partition could be reached before the deadline. What was asked may or may
-    /// not happen; a send that is retried can be delivered twice on a standard queue.
+    /// No leader of the partition could be reached before the deadline. The request may or may not take effect, so a
+    /// retried send can be delivered twice on a standard queue.
     #[error("timed out waiting for a response from the partition's leader")]
     Unavailable,
-    /// A bounded queue in this process is full; nothing was done.
+    /// A bounded queue in this process is full. The request had no effect.
     #[error("too many requests are pending")]
     Overloaded,
-    /// The disk has less free space than the node keeps in reserve; nothing was done.
+    /// Free disk space is below the node's reserve. The request had no effect.
     #[error("the server's disk is nearly full")]
     DiskFull,
-    /// The change would exceed the account's metadata quota; nothing was done.
+    /// The change would exceed the account's metadata quota. The request had no effect.
     #[error(
         "Account {0} has reached its metadata_bytes quota. Delete unused resources, or ask the operator to run `levada quotas set {0} --metadata-bytes SIZE`."
     )]
@@ -33,7 +33,7 @@ pub enum RouteError {
     /// The table was deleted meanwhile.
     #[error("the table does not exist")]
     NoSuchTable,
-    /// A message that the index names could not be read from any replica.
+    /// A message that the queue's index references could not be read from any replica.
     #[error("a stored message could not be read: {0}")]
     Unreadable(String),
     /// Records could not be read from tiered storage. The message names the object, and is shown to the client.

@@ -1,4 +1,4 @@
-//! Pauses the replicas of a node with a full disk, so that the other nodes can go on accepting sends.
+//! Pauses the replicas of a node with a full disk, so that the other nodes can continue to accept sends.
 //!
 //! A paused replica applies no deletes. To regain space, it removes the data that its leader has removed. That is safe for
 //! the same reason as after a restart: the entries that delete the data are committed, and are applied before it serves reads.
@@ -18,13 +18,13 @@ use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
 use crate::{Question, Route, RouteError, Router, method};
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Blocks in one request.
+/// The number of blocks in one request.
 const PAGE_BLOCKS: usize = 4_096;
 /// Limits the leader's work to about 80,000 lookups per second.
 const PAGE_PAUSE: Duration = Duration::from_millis(50);
 
 impl Router {
-    /// Pauses the replicas that their partitions can do without, or resumes them.
+    /// Pauses the replicas that their partitions do not need for a majority, or resumes them.
     pub(crate) fn limit_replication(&self, is_exhausted: bool) {
         let mut limit = SpaceLimit {
             is_exhausted,
@@ -50,7 +50,8 @@ impl Router {
         }
     }
 
-    /// Whether other nodes store data without this one because its disk is full, or it has yet to catch up with that data.
+    /// Whether replication to this node is paused because its disk is full, or the node is still catching up after such
+    /// a pause.
     pub fn is_replication_paused(&self) -> bool {
         if self.is_disk_full() {
             return !self

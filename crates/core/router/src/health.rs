@@ -1,7 +1,7 @@
-//! Whether each partition has a live leader and a live majority, as far as this node sees.
+//! Tracks whether each partition has a reachable leader and a reachable majority, from this node's point of view.
 //!
-//! Only the task here writes the flag, one task for each partition. With two writers a stale reading could be written
-//! last, and stay.
+//! One task per partition is the only writer of the flag. With two writers, a stale value could be written last and
+//! never be corrected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::partition::Route;
 /// Changes of the voters cause no notification, so an unhealthy partition is checked at this interval.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Starts the task that keeps `route.healthy` up to date.
+/// Starts the task that updates `route.healthy`.
 pub fn watch_health(router: &Router, route: Arc<Route>) {
     router.supervise("partition-health", &(router.clone(), route), run);
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_was_lost_and_found_is_healthy_however_often_it_is_looked_at() {
+    async fn health_follows_rapid_leader_changes_and_rechecks() {
         let (location, recheck) = (Location::new(PartitionId(1), None), Notify::new());
         let (healthy, is_up) = (watch::Sender::new(false), AtomicBool::new(true));
         let is_alive = |leader: Option<NodeId>| leader.is_some() && is_up.load(Ordering::Relaxed);
@@ -65,7 +65,7 @@ mod tests {
             let leader = NodeId(1);
             location.set_leader(leader, 5);
             seen.wait_for(|healthy| *healthy).await.unwrap();
-            // Lost and found again at once, before the task can run; then lost, with a recheck.
+            // The leader is lost, rediscovered and lost again before the task can run.
             location.clear_leader(leader);
             location.set_leader(leader, 5);
             location.clear_leader(leader);
@@ -78,7 +78,7 @@ mod tests {
             seen.wait_for(|healthy| !healthy).await.unwrap();
         };
         tokio::select! {
-            () = keeping => unreachable!("it runs for ever"),
+            () = keeping => unreachable!("the task never returns"),
             () = story => {}
         }
     }

@@ -1,6 +1,6 @@
-//! A bounded queue whose one receiver says how many items it waits for, and is not woken for fewer.
+//! A bounded single-consumer queue whose receiver is woken only when a requested number of items is available.
 //!
-//! With a channel a lane that gathers a proposal would run, and set its timer anew, once for each caller.
+//! With a channel, a proposal queue that is building a batch would wake up and reset its timer for every command.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -12,9 +12,9 @@ use tokio::task::coop::cooperative;
 struct State<T> {
     items: VecDeque<T>,
     capacity: usize,
-    /// The receiver, and how many items it waits for.
+    /// The receiver's waker, and the number of items that it waits for.
     waiting: Option<(Waker, usize)>,
-    /// One of the two ends is gone.
+    /// Whether the sender or the receiver was dropped.
     is_closed: bool,
 }
 
@@ -22,7 +22,7 @@ fn lock<T>(state: &Mutex<State<T>>) -> MutexGuard<'_, State<T>> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The two ends of a queue for so many items.
+/// Creates a queue that holds up to `capacity` items.
 pub(crate) fn bounded<T>(capacity: usize) -> (Sender<T>, Inbox<T>) {
     let state = Arc::new(Mutex::new(State {
         items: VecDeque::new(),
@@ -33,11 +33,11 @@ pub(crate) fn bounded<T>(capacity: usize) -> (Sender<T>, Inbox<T>) {
     (Sender(state.clone()), Inbox(state))
 }
 
-/// The end that callers share.
+/// The sending half, which callers share.
 pub(crate) struct Sender<T>(Arc<Mutex<State<T>>>);
 
 impl<T> Sender<T> {
-    /// Gives the item back if the queue is full, or its receiver gone.
+    /// Returns the item as an error if the queue is full or the receiver was dropped.
     pub(crate) fn try_send(&self, item: T) -> Result<(), T> {
         let mut state = lock(&self.0);
         if state.is_closed || state.items.len() >= state.capacity {
@@ -66,7 +66,7 @@ impl<T> Drop for Sender<T> {
     }
 }
 
-/// The receiver's end.
+/// The receiving half.
 pub(crate) struct Inbox<T>(Arc<Mutex<State<T>>>);
 
 impl<T> Inbox<T> {
@@ -74,9 +74,9 @@ impl<T> Inbox<T> {
         lock(&self.0).items.len()
     }
 
-    /// Waits until it holds `count` items. False if the sender is gone and has left fewer.
+    /// Waits until the queue has `count` items. Returns false if the sender was dropped before that.
     pub(crate) async fn holds(&mut self, count: usize) -> bool {
-        // As with a channel, a receiver that always finds items must give way to other tasks.
+        // As with a channel, a receiver that always finds items must yield to other tasks.
         cooperative(poll_fn(|cx| {
             let mut state = lock(&self.0);
             let is_enough = state.items.len() >= count;
@@ -89,13 +89,13 @@ impl<T> Inbox<T> {
         .await
     }
 
-    /// Takes the oldest items.
+    /// Removes and returns the oldest items.
     pub(crate) fn take(&mut self, count_max: usize) -> Vec<T> {
         let mut state = lock(&self.0);
         state.waiting = None;
         let count = state.items.len().min(count_max);
         let taken = state.items.drain(..count).collect();
-        // A queue that was full once must not keep that memory.
+        // Release the memory that a burst has allocated.
         if state.items.is_empty() {
             state.items.shrink_to(count_max);
         }
@@ -104,7 +104,7 @@ impl<T> Inbox<T> {
 }
 
 impl<T> Drop for Inbox<T> {
-    /// Drops the items too: their senders may wait for an answer.
+    /// Also drops the queued items, because their senders may be waiting for a response.
     fn drop(&mut self) {
         let mut state = lock(&self.0);
         state.is_closed = true;
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_receiver_is_woken_once_when_there_is_enough_and_when_the_sender_is_gone() {
+    fn receiver_is_woken_once_at_requested_length_and_on_sender_drop() {
         let (sender, mut inbox) = bounded(8);
         let wakes = Arc::new(Wakes::default());
         let waker = Waker::from(wakes.clone());
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn items_keep_their_order_and_their_bound() {
+    fn items_are_ordered_and_limited_to_capacity() {
         let (sender, mut inbox) = bounded(3);
         let sent = [1, 2, 3, 4].map(|item| sender.try_send(item));
         assert_eq!(sent, [Ok(()), Ok(()), Ok(()), Err(4)]);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_waits_for_a_receiver_that_is_gone() {
+    fn dropping_receiver_drops_items_and_rejects_sends() {
         let ((sender, inbox), item) = (bounded(3), Arc::new(()));
         sender.try_send(item.clone()).unwrap();
         drop(inbox);

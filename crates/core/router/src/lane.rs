@@ -1,9 +1,9 @@
-//! A lane: this node's queue of commands for one partition. Commands that arrive while earlier proposals are in flight
-//! are batched into the next proposal, which is sent until it is applied, across changes of leader.
+//! This node's queue of commands for one partition. Commands that arrive while earlier proposals are in flight are
+//! batched into the next proposal, which is retried across leader changes until it is applied.
 //!
-//! Each proposal carries the lane's origin and a sequence number, so a partition applies it once however often it is
-//! sent. The partition forgets an outcome when the lane has acknowledged it. If a proposal with claims fails, the lane
-//! acknowledges it only after the resolver has probed its result.
+//! Each proposal carries the queue's origin ID and a sequence number, so a partition applies it once however often it
+//! is sent. The partition discards the stored outcome when the queue has acknowledged it. If a proposal with claims
+//! fails, the queue acknowledges it only after the resolver has probed its result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -23,18 +23,19 @@ use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
 use crate::resolver::{Resolver, Unresolved};
 use crate::{ClaimGuard, RouteError};
 
-/// Limit of commands that wait in a lane; beyond it a caller is refused at once.
+/// Maximum number of commands in a proposal queue. Further callers are rejected immediately.
 const LANE_COMMANDS_MAX: usize = 16_384;
-/// Limit of commands in one proposal: bounds how long one entry takes to apply.
+/// Maximum number of commands in one proposal, which bounds how long one entry takes to apply.
 pub(crate) const PROPOSAL_COMMANDS_MAX: usize = 1_024;
-/// Limit of claims in one proposal: each may load 10 MiB of messages from disk before any is answered.
+/// Maximum number of claims in one proposal. Each may load 10 MiB of messages from disk before any caller gets a
+/// response.
 pub(crate) const PROPOSAL_CLAIMS_MAX: usize = 32;
-/// Limit of bytes in one proposal, unless a single command is larger.
+/// Maximum size of one proposal, unless a single command is larger.
 const PROPOSAL_BYTES_MAX: usize = 1024 * 1024;
-/// While a proposal is in flight the next one waits and grows, as each costs a sync and a wake-up of every thread on
-/// its way. A proposal of at least this many bytes gains nothing by growing, so the next one may follow it at once.
+/// The next batch normally grows while a proposal is in flight, because each proposal costs a sync and several thread
+/// wake-ups. A proposal of at least this size gains nothing from more batching, so the next one is pipelined behind it.
 const BULK_BYTES: usize = PROPOSAL_BYTES_MAX / 4 * 3;
-/// Limit of proposals of that size in flight at one time: one is encoded, one sent, one written.
+/// Maximum number of bulk proposals in flight: one being encoded, one being sent and one being written.
 const BULK_IN_FLIGHT_MAX: usize = 3;
 /// The number of deletes in a proposal without claims that indicates a backlog.
 const BACKLOG_DELETES_MIN: usize = 3;
@@ -48,10 +49,10 @@ pub(crate) struct Applied {
     pub(crate) claims: ClaimGuard,
 }
 
-/// A command and where its outcome goes.
+/// A queued command, and the channel for its outcome.
 struct Job {
     command: EncodedCommand,
-    /// Not zero: the command only claims from this queue.
+    /// If not zero, the command is a claim from the queue with this ID.
     claims_from: u64,
     deadline: Instant,
     expires_at_ms: Option<u64>,
@@ -64,15 +65,15 @@ impl Job {
     }
 }
 
-/// A handle on a lane; clones share it.
+/// A handle to a proposal queue; clones share the queue.
 #[derive(Clone)]
 pub(crate) struct Lane {
     jobs: Arc<inbox::Sender<Job>>,
 }
 
 impl Lane {
-    /// Starts the lane's task; it ends when every handle is dropped. With `gathers` a proposal waits for more
-    /// commands, as [`Pace`] says.
+    /// Starts the queue's task, which ends when every handle is dropped. If `lingers` is set, a proposal waits for more
+    /// commands as determined by [`Linger`].
     pub(crate) fn start(
         proposer: Arc<Proposer>,
         resolver: Resolver,
@@ -85,7 +86,7 @@ impl Lane {
         Self { jobs }
     }
 
-    /// Has the command applied, once.
+    /// Submits a command and waits for its result. Retries never apply the command twice.
     pub(crate) async fn submit(
         &self,
         command: EncodedCommand,
@@ -109,7 +110,7 @@ impl Lane {
 
 /// A proposal in flight.
 struct Flight {
-    /// The commands whose callers are likely to submit another one.
+    /// The number of commands whose callers are likely to submit another one.
     commands: usize,
     bytes: usize,
     sent: Instant,
@@ -117,7 +118,7 @@ struct Flight {
 
 impl Flight {
     fn of(jobs: &[Job]) -> Self {
-        // A consumer follows a claim with a delete, but a delete with a poll, which usually waits outside the lane.
+        // A consumer follows a claim with a delete, but a delete with a poll, which usually waits outside this queue.
         // Many deletes without claims come from consumers of a backlog, which soon delete again.
         let deletes = jobs.iter().filter(|job| job.command.is_delete()).count();
         let has_backlog = deletes >= BACKLOG_DELETES_MIN && claims_in(jobs) == 0;
@@ -133,7 +134,7 @@ impl Flight {
     }
 }
 
-/// The lane's sequence numbers, and its proposals in flight.
+/// Assigns the sequence numbers of a proposal queue, and tracks its proposals in flight.
 struct Numbers {
     origin: u64,
     next: u64,
@@ -163,7 +164,7 @@ impl Numbers {
         (sequence, oldest - 1)
     }
 
-    /// Whether another proposal may be sent beside those in flight.
+    /// Whether another proposal may be sent while the current ones are in flight.
     fn has_room(&self, overlap: bool) -> bool {
         let count = self.in_flight.len();
         let mut flights = self.in_flight.values();
@@ -220,7 +221,7 @@ async fn run(
                 }
                 let mut batch = queue.take(commands_max);
                 pace.gathered(batch.len(), numbers.commands_in_flight());
-                // The callers of these have gone away. A claim above all would hide messages for nothing.
+                // Drop commands whose callers were cancelled. A claim in particular would hide messages unnecessarily.
                 batch.retain(|job| !job.reply.is_closed());
                 if batch.is_empty() {
                     continue;
@@ -237,7 +238,7 @@ async fn run(
     while in_flight.next().await.is_some() {}
 }
 
-/// Waits for more jobs, and meanwhile calls `landed` for each proposal that is answered.
+/// Waits for more jobs, and meanwhile calls `on_completed` for each proposal that completes.
 async fn gather<T>(
     queue: &mut Inbox<Job>,
     Wait { commands, until }: Wait,
@@ -285,7 +286,7 @@ fn append_standing_claims(proposer: &Proposer, jobs: &mut Vec<Job>) {
     for (queue, messages) in jobs.iter().filter_map(|job| job.command.sends()) {
         *sent.entry(queue).or_insert(0) += messages;
     }
-    // During an election, polls must remain available for the queue's other parts.
+    // During an election, polls must remain available for the queue's other partitions.
     if sent.is_empty() || !proposer.has_leader() {
         return;
     }
@@ -366,7 +367,7 @@ fn propose(
                         outcome,
                         index: answered.applied_index,
                     };
-                    // If the caller has gone away, this releases its claims.
+                    // If the caller was cancelled, dropping the result releases its claims.
                     let _ = reply.send(Ok(applied));
                 }
             }
@@ -410,7 +411,7 @@ mod tests {
         proto::command::Kind::Send(send).into()
     }
 
-    /// One that takes so many bytes in a proposal, or as few as a send can.
+    /// A job that occupies `bytes` in a proposal, or the minimum size of a send if that is larger.
     fn job(bytes: usize) -> Job {
         let (reply, _) = oneshot::channel();
         let framing = send(bytes).size() - bytes;
@@ -424,7 +425,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_gathering_is_split_where_it_grows_too_large() {
+    async fn oversized_batch_is_split_into_several_proposals() {
         let sizes = |jobs: Vec<Job>| split(jobs).iter().map(Vec::len).collect::<Vec<_>>();
         assert_eq!(sizes(vec![job(10), job(10)]), [2]);
         assert_eq!(sizes(vec![job(PROPOSAL_BYTES_MAX), job(1), job(1)]), [1, 2]);
@@ -447,7 +448,7 @@ mod tests {
         assert_eq!(expiries, [[Some(7), Some(9)], [None, None]]);
     }
 
-    /// The numbers of a lane with so many proposals in flight.
+    /// A sequencer with `proposals` in flight, of which the first `bulk` are bulk proposals.
     fn numbers(proposals: usize, bulk: usize) -> Numbers {
         let mut numbers = Numbers::new(1);
         for place in 0..proposals {
@@ -461,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn only_bulk_or_another_half_follows_before_an_answer() {
+    fn only_bulk_or_overlapping_proposals_are_pipelined() {
         for overlap in [false, true] {
             assert!(numbers(0, 0).has_room(overlap));
             assert!(numbers(1, 1).has_room(overlap));
@@ -470,7 +471,7 @@ mod tests {
         }
         assert!(
             !numbers(1, 0).has_room(false),
-            "what comes makes the next one larger"
+            "new commands join the next proposal"
         );
         assert!(numbers(1, 0).has_room(true));
         assert!(!Flight::of(&[job(BULK_BYTES / 2), job(1)]).is_bulk());
@@ -485,7 +486,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_comes_back_while_jobs_are_gathered_is_seen_to() {
+    async fn completed_proposals_are_handled_while_waiting_for_a_batch() {
         let (jobs, mut queue) = inbox::bounded(8);
         jobs.try_send(job(1)).ok();
         let mut in_flight = FuturesUnordered::new();
@@ -501,7 +502,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_proposal_waits_for_as_many_as_the_last_had_but_not_for_long() {
+    async fn batch_wait_ends_at_expected_size_timeout_or_close() {
         let (jobs, mut queue) = inbox::bounded(8);
         jobs.try_send(job(1)).ok();
         let mut none = futures::stream::empty::<()>();
@@ -525,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_answered_reaches_up_to_the_oldest_in_flight() {
+    fn acknowledged_sequence_stops_before_oldest_in_flight_or_unresolved_proposal() {
         let mut numbers = Numbers::new(1);
         let flight = || Flight::of(&[]);
         assert_eq!(numbers.take(flight()), (1, 0));

@@ -1,5 +1,5 @@
-//! Learns who leads the partitions of which this node has no copy: a long poll at each member returns which partitions
-//! it leads, whenever that has changed. A node that has a copy of everything asks nobody.
+//! Discovers the leaders of partitions that have no replica on this node. A long poll to each member returns the
+//! partitions that the member leads whenever that set changes. A node with a replica of every partition sends no polls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,20 +12,20 @@ use prost::Message as _;
 use crate::method::malformed;
 use crate::{Router, method, proto};
 
-/// After this time a member answers even if nothing has changed.
+/// After this time a member responds even if nothing has changed.
 const ANSWER_AFTER: Duration = Duration::from_secs(5);
-/// Time-out of a request; longer than [`ANSWER_AFTER`].
+/// Timeout of a request; longer than [`LONG_POLL_TIMEOUT`].
 const ASK_TIMEOUT: Duration = Duration::from_secs(7);
-/// Pause after an answer, which bounds how often a member that keeps changing is asked.
+/// Delay after a response, which limits the polling rate when a member's leadership changes frequently.
 const PAUSE: Duration = Duration::from_millis(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Follows what the member at an address leads, until this node stops or the member leaves.
+/// Tracks which partitions the member at `address` leads, until this node stops or the member leaves.
 pub async fn follow_leaders(router: Router, address: String) {
     let mut partial = router.is_partial();
     let mut known = 0;
     loop {
-        // The sender lives in `router`.
+        // Cannot fail: `router` owns the sender.
         let _ = partial.wait_for(|partial| *partial).await;
         let body = proto::LedRequest { known }.encode_to_vec().into();
         let peer = router.members().peers().get(&address);
@@ -65,12 +65,12 @@ fn apply(router: &Router, reply: &proto::LedReply) {
     }
 }
 
-/// Answers which partitions this node leads.
+/// Responds with the partitions that this node leads.
 pub(crate) async fn answer(router: &Router, body: Bytes) -> Result<Bytes, RemoteError> {
     let request = proto::LedRequest::decode(body).map_err(malformed)?;
     let mut led = router.led_changes();
     let changed = led.wait_for(|now| *now != request.known);
-    // At the time-out the answer is the same as the last one.
+    // After a timeout, the unchanged list is returned.
     let _ = tokio::time::timeout(ANSWER_AFTER, changed).await;
     let now = *router.led_changes().borrow();
     let hosted = router.hosted();

@@ -1,5 +1,5 @@
-//! Read-only requests to a partition's leader: answered here if this node leads, else at the leader's node. Retried
-//! while an election goes on, but not once the leader has said why it cannot answer.
+//! Read-only requests to a partition's leader, handled locally if this node is the leader. They are retried during an
+//! election, but not after the leader has returned a permanent error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +14,18 @@ use crate::method::{NO_REPLICA, NOT_LEADER, TIER_UNREADABLE, UNKNOWN, UNREADABLE
 use crate::router::REQUEST_TIMEOUT;
 use crate::{Question, RouteError, Router};
 
-/// Time-out of one attempt, after which the leader is looked up again.
+/// Timeout of one attempt, after which the leader is looked up again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two attempts while the same leader is known.
+/// Delay between two attempts at the same leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// The longest wait for a leader before it is looked up again.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 impl Router {
-    /// As [`Self::ask_leader`], and reads the answer.
+    /// Like [`Self::query_leader_bytes`], and decodes the response.
     ///
     /// # Errors
-    /// As [`Self::ask_leader`]; and if the answer cannot be decoded.
+    /// Like [`Self::query_leader_bytes`]; also fails if the response cannot be decoded.
     pub async fn ask_leader_for<T: prost::Message + Default>(
         &self,
         partition: PartitionId,
@@ -36,10 +36,11 @@ impl Router {
         T::decode(answer).map_err(|error| RouteError::Unreadable(error.to_string()))
     }
 
-    /// Asks the partition's leader, and the next one if the leader changes before it answers.
+    /// Sends a request to the partition's leader, and retries at the new leader if leadership changes before the
+    /// response.
     ///
     /// # Errors
-    /// Fails at once when a leader has said that it cannot answer, or is overloaded.
+    /// Fails immediately if a leader returns a permanent error or is overloaded.
     #[boxed]
     pub async fn ask_leader(
         &self,
@@ -76,7 +77,7 @@ impl Router {
                                 Ok(answer) => return Ok(answer),
                                 Err(error) => Some(error),
                             },
-                            // An answer from a leader that has been replaced may never come.
+                            // A deposed leader may never respond.
                             _ = route.leader_changed(leader) => None,
                         }
                     }
@@ -101,12 +102,12 @@ impl Router {
         }
     }
 
-    /// A partition's group, if this node still leads it, confirmed by its lease or a majority, and has applied all that
-    /// was acknowledged anywhere before the call. A node that is cut off may take itself for the leader for a while,
-    /// and would answer from old state.
+    /// Returns a partition's group for a linearizable read: this node's leadership is confirmed by its lease or by a
+    /// majority, and the replica has applied everything that was acknowledged before the call. Without this check, a
+    /// leader that is cut off by a network partition could serve stale reads.
     ///
     /// # Errors
-    /// The refusal to send to the caller.
+    /// The error to return to the caller.
     #[boxed]
     pub async fn led_and_current(&self, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
         let group = self.route(partition).and_then(|route| route.led_group());
@@ -119,7 +120,7 @@ impl Router {
     }
 }
 
-/// The error to give the caller now; None if another attempt may succeed.
+/// The error to return to the caller; `None` if a retry may succeed.
 fn final_error(error: CallError) -> Option<RouteError> {
     match error {
         CallError::Remote(refusal) => match refusal.code {
@@ -127,7 +128,7 @@ fn final_error(error: CallError) -> Option<RouteError> {
             TIER_UNREADABLE => Some(RouteError::TierUnreadable(refusal.message)),
             UNREADABLE => Some(RouteError::Unreadable(refusal.message)),
             _ => {
-                // The node is starting, is of another version, or is not the leader: another one may answer.
+                // The node is starting, runs another version, or is not the leader. Another node may succeed.
                 tracing::debug!(%refusal, "the partition's leader rejected a query");
                 None
             }

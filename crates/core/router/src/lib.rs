@@ -1,14 +1,14 @@
-//! The way to a partition's leader, from any node.
+//! Routes requests from any node to a partition's leader.
 //!
-//! Any node takes any request. The [`Router`] knows partitions, their leaders and the catalog, but no queues, streams,
-//! tables or topics: the crates above register what they need on every node as [`Duties`].
+//! Any node accepts any request. The [`Router`] knows partitions, their leaders and the catalog, but not queues,
+//! streams, tables or topics: higher-level crates register that logic on every node as [`Hooks`].
 //!
-//! A write: [`Router::write`] hands the command to the partition's `lane`, which batches commands into proposals; the
+//! [`Router::write`] submits a command to the partition's `proposal_queue`, which batches commands into proposals. The
 //! `proposer` sends each proposal to the partition's leader. Read-only requests go through `leader_query`. Two tasks
-//! run for each local copy: [`drive`] (wakes polls, ticks the partition's time, announces catalog changes) and [`ship`]
-//! (transfers to other partitions).
+//! run for each local replica: [`handle_partition_events`] (wakes polls, advances the partition's time, announces
+//! catalog changes) and [`run_transfers`] (sends messages to other partitions).
 //!
-//! A receive returns a [`ClaimGuard`], which has the `resolver` release the messages that reach no consumer.
+//! A receive returns a [`ClaimGuard`], which makes the `resolver` release messages that never reach a consumer.
 
 mod answers;
 mod assignment;

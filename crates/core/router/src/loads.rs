@@ -1,5 +1,5 @@
-//! The write load of each partition: measured at a local copy, as every copy applies everything, else as its leader
-//! reports it.
+//! The write load of each partition. It is measured at the local replica, which applies every write. Without a local
+//! replica, the value that the leader reports is used.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -15,7 +15,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(2);
 /// fades within half a minute.
 const NEW_SHARE_PERCENT: u64 = 25;
 
-/// The latest figures.
+/// The latest write load of each partition.
 #[derive(Default)]
 pub struct Loads {
     figures: Mutex<BTreeMap<PartitionId, Figure>>,
@@ -24,7 +24,7 @@ pub struct Loads {
 #[derive(Clone, Copy, Default)]
 struct Figure {
     bytes_per_s: u64,
-    /// Bytes applied by the copy here at the last measurement.
+    /// The total bytes that the local replica had applied at the last measurement.
     applied: Option<u64>,
 }
 
@@ -33,12 +33,12 @@ impl Loads {
         self.figures.lock().unwrap_or_else(|e| e.into_inner())
     }
 
-    /// Bytes of proposals a second, as a moving average.
+    /// A partition's proposal bytes per second, as a moving average.
     pub fn of(&self, partition: PartitionId) -> u64 {
         self.lock().get(&partition).map_or(0, |f| f.bytes_per_s)
     }
 
-    /// Takes what the leader reports of a partition without a local copy.
+    /// Stores the load that the leader reports for a partition without a local replica.
     pub(crate) fn set_reported(&self, partition: PartitionId, bytes_per_s: u64) {
         let figure = Figure {
             bytes_per_s,
@@ -58,7 +58,7 @@ impl Loads {
     }
 }
 
-/// Runs until the node goes down.
+/// Measures the load of the local replicas until the node stops.
 pub async fn measure_loads(router: Router) {
     loop {
         tokio::time::sleep(MEASURE_EVERY).await;
@@ -73,11 +73,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_load_comes_and_goes_and_a_first_look_says_nothing() {
+    fn load_ignores_first_sample_then_rises_and_decays() {
         let loads = Loads::default();
         let p = PartitionId(1);
         loads.measure(p, 1 << 40);
-        assert_eq!(loads.of(p), 0, "since the start is not lately");
+        assert_eq!(loads.of(p), 0, "the first sample is only a baseline");
         let mut applied = 1 << 40;
         for _ in 0..20 {
             applied += 2_000_000;

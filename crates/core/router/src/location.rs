@@ -1,5 +1,4 @@
-//! Who leads a partition, as far as this node knows: by its own copy if it has one, else by what the other members
-//! report.
+//! Tracks a partition's leader, using the local replica if there is one, and otherwise the reports of other members.
 
 use std::sync::Arc;
 
@@ -7,7 +6,7 @@ use levada_replica::Group;
 use levada_types::{NodeId, PartitionId};
 use tokio::sync::watch;
 
-/// One partition's leader and this node's copy of it; shared by everything that sends to the partition.
+/// One partition's leader and local replica; shared by everything that sends to the partition.
 pub(crate) struct Location {
     partition: PartitionId,
     known: watch::Sender<Known>,
@@ -16,7 +15,7 @@ pub(crate) struct Location {
 #[derive(Clone, Default)]
 struct Known {
     group: Option<Arc<Group>>,
-    /// The term and the node of the latest member that reported that it leads.
+    /// The term and ID of the latest member that reported itself as the leader.
     reported: Option<(u64, NodeId)>,
 }
 
@@ -27,7 +26,7 @@ impl Known {
         };
         let own = group.lead();
         match self.reported {
-            // This copy is behind: it was taken out of the group, or has just been added.
+            // The local replica is behind: it was removed from the group, or has just been added.
             Some((term, node)) if own.leader.is_none() || term > own.term => Some(node),
             _ => own.leader,
         }
@@ -47,17 +46,18 @@ impl Location {
         self.partition
     }
 
-    /// This node's copy.
+    /// The local replica, if there is one.
     pub(crate) fn group(&self) -> Option<Arc<Group>> {
         self.known.borrow().group.clone()
     }
 
-    /// Sets this node's copy, or none if it was closed.
+    /// Sets the local replica, or `None` if it was closed.
     pub(crate) fn set_group(&self, group: Option<Arc<Group>>) {
         self.known.send_modify(|known| known.group = group);
     }
 
-    /// A member reports that it leads in `term`. The later term wins. Returns false if that changes nothing.
+    /// Records that `node` reports itself as the leader in `term`. The highest term wins. Returns whether anything
+    /// changed.
     pub(crate) fn set_leader(&self, node: NodeId, term: u64) -> bool {
         self.known.send_if_modified(|known| {
             let is_news = known
@@ -70,7 +70,7 @@ impl Location {
         })
     }
 
-    /// A member reports that it does not lead. Returns false if it was not taken for the leader.
+    /// Records that `node` reports that it is not the leader. Returns whether it was the last reported leader.
     pub(crate) fn clear_leader(&self, node: NodeId) -> bool {
         self.known.send_if_modified(|known| {
             let was = known.reported.is_some_and(|(_, by)| by == node);
@@ -81,12 +81,12 @@ impl Location {
         })
     }
 
-    /// The leader, as far as is known.
+    /// The current leader, if known.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         self.known.borrow().leader()
     }
 
-    /// Resolves when the known leader is not `than`, and returns it.
+    /// Waits until the known leader differs from `previous`, and returns it.
     pub(crate) async fn leader_changed(&self, than: Option<NodeId>) -> Option<NodeId> {
         let mut changes = self.known.subscribe();
         loop {
@@ -107,7 +107,7 @@ impl Location {
             };
             tokio::select! {
                 () = own_changed => {}
-                // The sender lives in `self`.
+                // Cannot fail: `self` owns the sender.
                 _ = changes.changed() => {}
             }
         }
@@ -119,14 +119,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn of_two_that_say_they_lead_the_later_is_right() {
+    async fn leader_report_with_highest_term_wins() {
         let location = Location::new(PartitionId(1), None);
         let (one, two) = (NodeId(1), NodeId(2));
         assert_eq!(location.leader(), None);
         assert!(location.set_leader(one, 5) && !location.set_leader(one, 5));
         assert!(
             !location.set_leader(two, 4),
-            "it was replaced and does not know it"
+            "a report from an older term is ignored"
         );
         assert_eq!(location.leader(), Some(one));
         let changed = location.leader_changed(Some(one));

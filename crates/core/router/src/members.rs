@@ -1,4 +1,4 @@
-//! The members of the cluster as this node knows them: their ids, their addresses, and whether they are up.
+//! This node's view of the cluster's members: their IDs, addresses and health.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::RwLock;
@@ -10,7 +10,7 @@ use levada_types::NodeId;
 /// Whether a member's disk completes syncs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DiskHealth {
-    /// It does, or the member has not reported otherwise.
+    /// Syncs complete in time, or the member has not reported otherwise.
     #[default]
     Healthy,
     /// A recent sync took longer than an election may take.
@@ -19,7 +19,7 @@ pub enum DiskHealth {
     Stalled,
 }
 
-/// The members, by node.
+/// The cluster's members, by node ID.
 pub struct Members {
     node: NodeId,
     peers: Peers,
@@ -34,7 +34,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// Knows no members yet. `node` is this node. For `moved`, see [`Self::moved`].
+    /// Creates an empty member list. `node` is this node. For `moved`, see [`Self::moved`].
     pub fn new(node: NodeId, peers: Peers, moved: BTreeMap<NodeId, String>) -> Self {
         Self {
             node,
@@ -50,17 +50,17 @@ impl Members {
         }
     }
 
-    /// The links to other nodes.
+    /// The connections to other nodes.
     pub fn peers(&self) -> &Peers {
         &self.peers
     }
 
-    /// The cluster's number; 0 while this node belongs to none.
+    /// The cluster ID; 0 until this node has joined a cluster.
     pub fn cluster(&self) -> u64 {
         self.cluster.load(Ordering::Acquire)
     }
 
-    /// Sets the cluster's number and replaces all members.
+    /// Sets the cluster ID and replaces all members.
     pub fn set(&self, cluster: u64, rows: BTreeMap<NodeId, String>) {
         self.disks
             .write()
@@ -71,7 +71,7 @@ impl Members {
         self.cluster.store(cluster, Ordering::Release);
     }
 
-    /// All members and their addresses, this node among them.
+    /// All members and their addresses, including this node.
     pub fn all(&self) -> BTreeMap<NodeId, String> {
         self.rows.read().unwrap_or_else(|e| e.into_inner()).clone()
     }
@@ -110,7 +110,7 @@ impl Members {
         stalled.map(|(node, _)| *node).collect()
     }
 
-    /// The other members that reported a nearly full disk in the latest round of probes.
+    /// The other members that reported a nearly full disk in the latest probes.
     pub fn full_peers(&self) -> BTreeSet<NodeId> {
         self.full_peers
             .read()
@@ -159,7 +159,7 @@ impl Members {
         &self.moved
     }
 
-    /// How many there are.
+    /// The number of members.
     pub fn count(&self) -> usize {
         self.rows.read().unwrap_or_else(|e| e.into_inner()).len()
     }
@@ -173,7 +173,7 @@ impl Members {
             .cloned()
     }
 
-    /// The link to another member.
+    /// The connection to another member.
     pub fn peer(&self, node: NodeId) -> Option<Peer> {
         (node != self.node)
             .then(|| self.address(node))
@@ -181,7 +181,7 @@ impl Members {
             .map(|address| self.peers.get(&address))
     }
 
-    /// What is known of the link to another member.
+    /// The state of the connection to another member.
     pub fn state(&self, node: NodeId) -> Option<PeerState> {
         self.peer(node).map(|peer| *peer.state().borrow())
     }

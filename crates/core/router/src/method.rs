@@ -1,59 +1,59 @@
-//! Numbers of the requests between nodes, and of the reasons for refusing one. Two versions read them during an
-//! upgrade, so a number is never used for something else. Methods below 64 belong to Raft.
+//! The method numbers and error codes of RPCs between nodes. Nodes of different versions exchange them during an
+//! upgrade, so a number must never be reused. Methods below 64 belong to Raft.
 
 use levada_rpc::RemoteError;
 
-/// Has a proposal applied.
+/// Forwards a proposal to the leader, and returns its outcomes.
 pub const PROPOSE: u32 = 64;
-/// How many messages a queue holds.
+/// Returns a queue's message counts.
 pub const COUNTS: u32 = 65;
-/// Who a node is, before it belongs to a cluster.
+/// Identifies a node, even before it belongs to a cluster.
 pub const HELLO: u32 = 66;
-/// A founder names a node as a member.
+/// The founder makes a node a member of its new cluster.
 pub const ADOPT: u32 = 67;
-/// An empty node asks to be let in.
+/// A node with an empty data directory requests to join the cluster.
 pub const JOIN: u32 = 68;
-/// A block of records.
+/// Returns a block of records.
 pub const FETCH_BLOCK: u32 = 69;
-/// Whether there is a majority without the node that asks. Answered when the member's copy of the catalog has caught up.
+/// Returns when the member's local catalog has caught up, which also proves that a majority is available.
 pub const SPARE: u32 = 70;
-/// What a member says of itself and of the partitions that it leads.
+/// Returns a member's report about itself and the partitions that it leads.
 pub const REPORT: u32 = 71;
 /// Transfers a partition's leadership to another node.
 pub const HAND_OVER: u32 = 72;
-/// Whether a node is still a member.
+/// Returns whether a node is still a member.
 pub const STANDING: u32 = 73;
-/// Which partitions a member leads.
+/// A long poll for the partitions that a member leads.
 pub const LED: u32 = 74;
-/// Whether a copy may be deleted.
+/// Returns whether the caller may delete its replica of a partition.
 pub const RELEASE: u32 = 75;
 /// Waits until a queue has messages.
 pub const AWAIT: u32 = 76;
 /// A step of a backup.
 pub const BACKUP: u32 = 77;
-/// What parts of queues hold.
+/// Returns the statistics of queue partitions.
 pub const LOOK: u32 = 78;
-/// Waiting messages, without claiming them.
+/// Returns waiting messages without claiming them.
 pub const PEEK: u32 = 79;
-/// Records of a shard.
+/// Returns records of a shard.
 pub const READ_SHARD: u32 = 80;
-/// Where a shard begins and ends.
+/// Returns the first and next positions of a shard.
 pub const SHARD_ENDS: u32 = 81;
-/// A consumer has subscribed to a shard at the calling node: its older subscription at the called one ends.
+/// A consumer has subscribed to a shard on the calling node, so its older subscription on the called node must end.
 pub const SUBSCRIBE: u32 = 82;
 /// A step in taking the consistent cut of a backup.
 pub const BACKUP_CUT: u32 = 83;
-/// How many records the leader stores in each of some blocks.
+/// Returns the number of records that the leader stores in each of the given blocks.
 pub const BLOCK_COUNTS: u32 = 84;
 /// A step of an incremental backup.
 pub const INCREMENTAL_BACKUP: u32 = 89;
-/// Items of tables by key.
+/// Returns table items by key.
 pub const READ_ITEMS: u32 = 90;
-/// Items of a table by range.
+/// Returns a range of a table's items.
 pub const QUERY_TABLE: u32 = 91;
-/// How much a table holds.
+/// Returns the size of a table.
 pub const TABLE_SIZE: u32 = 92;
-/// What is kept in the memory of the node that leads a partition.
+/// Calls the owner of in-memory state, which is the node that leads the state's partition.
 pub const HOME: u32 = 93;
 /// A page of blobs.
 pub const LIST_BLOBS: u32 = 100;
@@ -69,7 +69,7 @@ pub const TRAFFIC: u32 = 111;
 pub const DELIVERY_STATUS: u32 = 112;
 /// Searches the steps of traced messages that a member has recorded.
 pub const SEARCH_TRACES: u32 = 113;
-/// A replica over its limit of local bytes asks the leader to upload blocks.
+/// A replica that exceeds its limit of local bytes requests that the leader upload blocks.
 pub const TIER_LIMIT: u32 = 120;
 /// The state of tiered storage on a node.
 pub const TIER_STATUS: u32 = 121;
@@ -80,27 +80,27 @@ pub const FIND_OBJECT: u32 = 131;
 /// Uploads a damaged tiered object again, from the blocks that replicas still have.
 pub const REPAIR_OBJECT: u32 = 132;
 
-/// Refusal: the node does not lead the partition.
+/// Error code: the node is not the partition's leader.
 pub const NOT_LEADER: u32 = 200;
-/// Refusal: the proposal failed after it had begun, and may be applied all the same.
+/// Error code: the proposal failed after it was submitted, and may still be applied.
 pub const UNKNOWN: u32 = 201;
-/// Refusal: the node has no copy of the partition.
+/// Error code: the node has no replica of the partition.
 pub const NO_REPLICA: u32 = 202;
-/// Refusal: the node is starting, or of another cluster.
+/// Error code: the node is starting, or belongs to another cluster.
 pub const NOT_A_MEMBER: u32 = 203;
-/// Refusal: the request cannot be decoded, or this version does not know its method.
+/// Error code: the request cannot be decoded, or this version does not know its method.
 pub const MALFORMED: u32 = 204;
-/// Refusal: what was asked for cannot be read there.
+/// Error code: the node cannot read the requested data.
 pub const UNREADABLE: u32 = 205;
-/// Refusal: an object of tiered storage cannot be read.
+/// Error code: an object in tiered storage cannot be read.
 pub const TIER_UNREADABLE: u32 = 220;
 
-/// Refuses a request that cannot be decoded.
+/// The error for a request that cannot be decoded.
 pub fn malformed(error: impl std::fmt::Display) -> RemoteError {
     RemoteError::new(MALFORMED, error.to_string())
 }
 
-/// Refuses a request that only the leader can answer.
+/// The error for a request that only the leader can handle.
 pub fn not_leader() -> RemoteError {
     RemoteError::new(NOT_LEADER, "this node is not the partition's leader")
 }

@@ -1,38 +1,39 @@
-//! Decides what a lane's next proposal waits for. An entry costs every replica a sync and a wake-up of every thread,
-//! however few commands it has.
+//! Decides how long the next proposal waits for more commands, like Kafka's `linger.ms` but adaptive. A log entry costs
+//! every replica a sync and several thread wake-ups, however few commands it has.
 //!
-//! Most callers send again as soon as they are answered. Without a wait they fall into two groups that take turns, and
-//! each waits for the other's commit before its own. So a proposal waits for the callers of the last one. Where they
-//! do not come back, that costs the others half a commit. A caller who is alone never waits.
+//! Most callers send again as soon as they get a response. Without a wait, they split into two alternating groups, and
+//! each waits for the other's commit before its own. So a proposal waits for the callers of the previous one. If they
+//! do not return, the other callers lose half a commit's latency. A single caller never waits.
 //!
-//! Callers go in step if nobody asked while their proposal was in flight. On a busy machine they come back late and in bursts, and
-//! those that missed the next proposal would wait for its whole commit. So the first of them waits a whole commit for the others.
+//! Callers are *in step* if no other command arrived while their proposal was in flight. On a busy machine they return
+//! late and in bursts, and those that miss the next proposal would wait for its whole commit. So the first of them
+//! waits for the others for the duration of one commit.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The shortest wait: the runtime's timers count in milliseconds.
+/// The shortest wait: Tokio's timers have millisecond resolution.
 pub(crate) const GATHER: Duration = Duration::from_millis(1);
-/// The longest wait, however long the last commit took: it may have seen an election.
+/// The longest wait, regardless of the last commit's latency, which may have included an election.
 const GATHER_MAX: Duration = Duration::from_millis(10);
-/// Fewer callers are in step by chance.
+/// With fewer callers than this, being in step is probably a coincidence.
 const IN_STEP_CALLERS_MIN: usize = 4;
-/// On a single-node cluster so many proposals overlap: while one is written, the callers of the other are answered and
-/// send again. Where an entry must reach other nodes, two entries cost more than the waiting.
+/// The number of overlapping proposals on a single-node cluster: while one is written, the callers of the other get
+/// their responses and send again. With replication, a second entry costs more than the wait.
 pub(crate) const OVERLAPPING_MAX: usize = 2;
-/// Where no commit is quicker, a second sync costs more than the overlap gains.
+/// If even the fastest commit takes this long, a second sync costs more than the overlap gains.
 const SLOW_COMMIT: Duration = Duration::from_millis(2);
-/// A proposal of more bytes is slow by its size, and says nothing of the disk.
+/// The latency of a larger proposal reflects its size rather than the disk's sync latency.
 const SMALL_BYTES_MAX: usize = 128 * 1024;
-/// Estimates forget their extreme by 1/16 with each proposal.
+/// The estimates of the peak and the minimum decay by 1/16 with each proposal.
 const DECAY: u8 = 16;
-/// A lane that expects fewer commands is lightly loaded: a wait that times out costs more than an additional entry.
+/// A queue that expects fewer commands is lightly loaded: a wait that times out costs more than an additional entry.
 const LIGHT_LOAD_COMMANDS: usize = 8;
 /// The most waits that are skipped after one has timed out.
 const SKIPPED_WAITS_MAX: u32 = 255;
 
-/// A proposal is sent when it has so many commands, or at that time.
+/// A proposal is sent when it has `commands` commands, or at the deadline `until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Wait {
     pub(crate) commands: usize,
@@ -45,7 +46,7 @@ impl Wait {
     }
 }
 
-/// Skips the waits of a lightly loaded lane whose callers do not return in time, with exponential backoff.
+/// Skips the waits of a lightly loaded queue whose callers do not return in time, with exponential backoff.
 #[derive(Default)]
 pub(crate) struct Backoff {
     length: u32,
@@ -53,7 +54,7 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// Whether a lane that has `queued` commands should wait for more.
+    /// Whether a queue that has `queued` commands should wait for more.
     pub(crate) fn should_wait(&mut self, wait: Wait, queued: usize) -> bool {
         if queued >= wait.commands || Instant::now() >= wait.until {
             return false;
@@ -74,10 +75,10 @@ impl Backoff {
     }
 }
 
-/// The callers of the last proposal, who are expected back.
+/// The callers of the last proposal, which are expected to send again.
 #[derive(Clone, Copy)]
 struct Expected {
-    /// Theirs, and those that waited when they were answered.
+    /// Their commands, plus those that were already queued when the proposal completed.
     commands: usize,
     answered_at: Instant,
     took: Duration,
@@ -85,10 +86,10 @@ struct Expected {
 }
 
 impl Expected {
-    /// What a proposal waits for that gets its first command `now`.
+    /// The wait of a proposal whose first command arrives at `now`.
     fn wait(self, now: Instant) -> Wait {
         let mut until = self.answered_at + (self.took / 2).clamp(GATHER, GATHER_MAX);
-        // Who asks later is not taken for the first of them.
+        // A later command is not treated as the first of the returning callers.
         let back_by = self.answered_at + (2 * self.took).clamp(2 * GATHER, GATHER_MAX);
         if self.is_in_step && now < back_by {
             until = until.max(now + self.took.min(GATHER_MAX));
@@ -100,22 +101,22 @@ impl Expected {
 
 #[derive(Default)]
 pub(crate) struct Pace {
-    /// Commands of the last proposal.
+    /// The number of commands in the last proposal.
     last_count: usize,
-    /// Estimate of concurrent callers: the peak of commands gathered and in flight.
+    /// The estimated number of concurrent callers: the peak of batched plus in-flight commands.
     callers: usize,
-    /// Estimate of the quickest commit.
+    /// The estimated minimum commit latency.
     quickest: Duration,
     expected: Option<Expected>,
 }
 
 impl Pace {
-    /// Whether a single node does better with proposals that overlap.
+    /// Whether a single node benefits from overlapping proposals.
     pub(crate) fn overlaps(&self) -> bool {
         self.quickest < SLOW_COMMIT
     }
 
-    /// Notes how long a proposal of so many bytes took.
+    /// Records the commit latency of a proposal of `bytes` bytes.
     pub(crate) fn committed(&mut self, bytes: usize, took: Duration) {
         self.quickest = if bytes > SMALL_BYTES_MAX {
             Duration::ZERO
@@ -124,7 +125,7 @@ impl Pace {
         };
     }
 
-    /// Notes that callers were answered just now, while commands of others wait and none is in flight.
+    /// Records that `completed` commands have just completed, while `waiting` are queued and none is in flight.
     pub(crate) fn answered(&mut self, answered: usize, waiting: usize, took: Duration) {
         self.expected = Some(Expected {
             commands: answered + waiting,
@@ -134,7 +135,7 @@ impl Pace {
         });
     }
 
-    /// What the next proposal waits for, now that it has its first command.
+    /// The wait of the next proposal, whose first command has just arrived.
     pub(crate) fn wait(&self, overlap: bool) -> Wait {
         let now = Instant::now();
         let commands = match self.expected {
@@ -146,7 +147,7 @@ impl Pace {
         Wait { commands, until }
     }
 
-    /// Notes that `count` commands were gathered while `in_flight` were in flight.
+    /// Records that `count` commands were batched while `in_flight` commands were in flight.
     pub(crate) fn gathered(&mut self, count: usize, in_flight: usize) {
         self.expected = None;
         self.last_count = count;
@@ -167,7 +168,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn two_groups_of_callers_become_one() {
+    async fn proposal_waits_for_both_queued_and_returning_callers() {
         let mut pace = Pace::default();
         pace.answered(12, 9, COMMIT);
         assert_eq!(waits(&pace), (21, COMMIT / 2));
@@ -175,11 +176,11 @@ mod tests {
         pace.answered(21, 0, Duration::from_secs(1));
         assert_eq!(waits(&pace), (21, GATHER_MAX));
         pace.answered(1, 0, COMMIT);
-        assert_eq!(waits(&pace).0, 1, "one that is alone never waits");
+        assert_eq!(waits(&pace).0, 1, "a single caller never waits");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_waits_for_callers_that_were_answered_long_ago() {
+    async fn no_wait_for_callers_that_completed_long_ago() {
         let mut pace = Pace::default();
         pace.answered(10, 0, COMMIT);
         tokio::time::advance(GATHER_MAX).await;
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn proposals_overlap_unless_every_small_one_is_slow() {
+    fn proposals_overlap_unless_all_small_commits_are_slow() {
         let mut pace = Pace::default();
         for (bytes, took) in [(1, GATHER), (SMALL_BYTES_MAX + 1, COMMIT)] {
             pace.committed(1, COMMIT);
@@ -214,12 +215,12 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_callers_are_waited_for_and_those_that_are_gone_are_forgotten() {
+    fn overlapping_proposal_waits_for_half_of_a_decaying_caller_estimate() {
         let wanted = |pace: &Pace| pace.wait(true).commands;
         let mut pace = Pace::default();
         assert_eq!(wanted(&pace), 0);
         pace.gathered(1, 0);
-        assert_eq!(wanted(&pace), 1, "one that is alone never waits");
+        assert_eq!(wanted(&pace), 1, "a single caller never waits");
         pace.gathered(63, 1);
         assert_eq!(wanted(&pace), 32);
         let mut rounds = 0;
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_light_waits_that_time_out_are_skipped() {
+    async fn backoff_skips_waits_only_after_timeouts_under_light_load() {
         let until = Instant::now() + GATHER;
         for (commands, arrived, expected) in [(2, 1, 6), (2, 2, 100), (LIGHT_LOAD_COMMANDS, 1, 100)]
         {

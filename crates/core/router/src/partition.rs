@@ -1,4 +1,4 @@
-//! The route to one partition, and the catalog changes that its leader has yet to look at.
+//! The route to one partition, and the catalog changes that its leader has not reconciled yet.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ use crate::proposer::{EncodedProposal, Proposer};
 use crate::resolver::{Report, Resolver};
 use crate::{ClaimGuard, RouteError};
 
-/// How long a tick may take.
+/// Timeout of a tick command.
 const TICK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Messages up to this age are normally still in memory.
 const RECENT_MS: u64 = 2_000;
@@ -31,7 +31,7 @@ const RECENT_MS: u64 = 2_000;
 pub struct Route {
     pub(crate) location: Arc<Location>,
     proposer: Arc<Proposer>,
-    /// Cancels the tasks of this node's copy, if it has one.
+    /// Cancels the tasks of the local replica, if there is one.
     copy: Mutex<CancellationToken>,
     /// The local replica may be incomplete, or no longer a member of its group.
     catching_up: AtomicBool,
@@ -48,29 +48,29 @@ pub struct Route {
     resolver: Resolver,
     /// Whether this node can reach the leader and a majority of the voters. Only [`crate::health`] writes it.
     pub(crate) healthy: watch::Sender<bool>,
-    /// Has [`crate::health`] check again, as some member's state has changed.
+    /// Triggers a new check in [`crate::health`] when a member's state has changed.
     pub(crate) recheck: Notify,
-    /// What in the catalog changed since this partition was last compared with it.
+    /// The catalog changes since this partition was last reconciled.
     pub(crate) changed: Changed,
-    /// The outbox may hold something to ship.
+    /// Notified when the outbox may have something to transfer.
     pub(crate) ship: Notify,
 }
 
-/// Changes of the catalog that a partition's leader has not looked at yet.
+/// Collects the catalog changes that a partition's leader has not reconciled yet.
 #[derive(Default)]
 pub(crate) struct Changed {
     pending: Mutex<Pending>,
     notify: Notify,
 }
 
-/// What of the catalog a partition has to be compared with.
+/// The catalog changes with which a partition must be reconciled.
 #[derive(Debug, Default)]
 pub struct Pending {
-    /// Everything, as the leader or the whole catalog is new.
+    /// Everything must be reconciled, because the leader or the whole catalog is new.
     pub all: bool,
-    /// The members and the placement of copies.
+    /// The members or the replica placement have changed.
     pub members: bool,
-    /// Unless `all`: the queues, shards, tables and topics with these numbers.
+    /// The IDs of the changed queues, shards, tables and topics. Ignored if `all` is set.
     pub numbers: BTreeSet<QueueId>,
 }
 
@@ -116,7 +116,7 @@ impl Route {
                 PROPOSAL_COMMANDS_MAX,
             ),
             shared_claims: Semaphore::new(PROPOSAL_CLAIMS_MAX),
-            // Claims are not gathered: few arrive at one time, each for up to ten messages, and every message would be
+            // Claims do not linger: few arrive together, each is for up to ten messages, and every message would be
             // delayed.
             claims: Lane::start(
                 proposer.clone(),
@@ -133,13 +133,13 @@ impl Route {
         }
     }
 
-    /// Which partition it is.
+    /// The partition's ID.
     #[inline]
     pub fn partition(&self) -> PartitionId {
         self.location.partition()
     }
 
-    /// This node's copy, if it has one.
+    /// The local replica, if there is one.
     #[inline]
     pub fn group(&self) -> Option<Arc<Group>> {
         self.location.group()
@@ -164,18 +164,18 @@ impl Route {
         self.catching_up.store(catching_up, Ordering::Release);
     }
 
-    /// This node's copy, if it is the leader.
+    /// The local replica, if it is the leader.
     pub fn led_group(&self) -> Option<Arc<Group>> {
         self.group().filter(|group| group.is_leader())
     }
 
-    /// The leader, as far as is known.
+    /// The current leader, if known.
     #[inline]
     pub fn leader(&self) -> Option<NodeId> {
         self.location.leader()
     }
 
-    /// Resolves when the known leader is not `than`, and returns it.
+    /// Waits until the known leader differs from `previous`, and returns it.
     #[boxed]
     pub async fn leader_changed(&self, than: Option<NodeId>) -> Option<NodeId> {
         self.location.leader_changed(than).await
@@ -186,13 +186,13 @@ impl Route {
         *self.healthy.borrow()
     }
 
-    /// As [`Self::is_healthy`], as a watch.
+    /// Subscribes to [`Self::is_healthy`].
     pub fn health(&self) -> watch::Receiver<bool> {
         self.healthy.subscribe()
     }
 
-    /// Has a claim applied. `queue` is the queue that it claims from: while that has nothing to claim, nothing is
-    /// proposed. With 0 the claim is always proposed. Dropping the future releases any claimed messages.
+    /// Submits a claim on `queue`. The leader skips Raft if that queue has nothing to claim; if `queue` is 0, the claim
+    /// is always proposed. Dropping the future releases any claimed messages.
     #[boxed]
     pub async fn claim(
         &self,
@@ -211,7 +211,7 @@ impl Route {
         Ok((applied.outcome, applied.claims))
     }
 
-    /// Resolves claims that were handed over to a worker but not delivered. Each claim may be resolved only once.
+    /// Resolves claims that were passed to a worker but not delivered. Each claim may be resolved only once.
     pub fn resolve(&self, queue: QueueId, receipts: Vec<ReceiptRef>, resolution: Resolution) {
         let claims = receipts.into_iter().map(|receipt| ClaimResolution {
             receipt: Some(receipt),
@@ -267,24 +267,25 @@ impl Route {
         answered.outcomes.pop().ok_or(RouteError::Unavailable)
     }
 
-    /// Waits for catalog changes that concern this partition, and takes them. For one task only.
+    /// Waits for catalog changes that concern this partition, and removes and returns them. Only one task may call
+    /// this.
     #[boxed]
     pub async fn next_change(&self) -> Pending {
         self.changed.next().await
     }
 
-    /// Has all of the partition compared with the catalog again.
+    /// Schedules a full reconciliation of the partition with the catalog.
     pub fn compare_again(&self) {
         self.changed.all();
     }
 
-    /// Takes over a copy that was opened here. `stop` cancels the copy's tasks.
+    /// Attaches a newly opened local replica. `stop` cancels the replica's tasks.
     pub fn begin_copy(&self, group: Arc<Group>, stop: CancellationToken) {
         *self.copy.lock().unwrap_or_else(|e| e.into_inner()) = stop;
         self.location.set_group(Some(group));
     }
 
-    /// Cancels the tasks of this node's copy and lets go of it.
+    /// Cancels the local replica's tasks, and detaches it.
     pub fn end_copy(&self) {
         let copy = self.copy.lock().unwrap_or_else(|e| e.into_inner());
         copy.cancel();
@@ -292,19 +293,19 @@ impl Route {
         self.location.set_group(None);
     }
 
-    /// Has the partition apply what is due by now, such as visibility timeouts, if its leader answers in time.
+    /// Proposes a tick, which applies expired timers such as visibility timeouts. Fails silently after a timeout.
     pub(crate) async fn tick(&self) {
         let tick = command::Kind::Tick(Tick {}).into();
-        // What is due stays due, and the next tick does it.
+        // After a failure, the next tick applies the expired timers.
         let _ = self.writes.submit(tick, 0, TICK_TIMEOUT).await;
     }
 
-    /// At the leader: applies what is due by now, instead of a moment later by the next regular tick.
+    /// On the leader: applies expired timers now, instead of waiting for the next regular tick.
     #[boxed]
     pub async fn let_time_pass(&self, group: &Group) {
         let now = group.now();
         if group.is_leader() && group.read(|p| p.next_due().is_some_and(|due| due <= now)) {
-            // If the tick fails the state is that of a moment ago, which is all that is promised.
+            // If the tick fails, the caller reads slightly stale state, which is allowed.
             self.tick().await;
         }
     }

@@ -1,5 +1,5 @@
-//! Reacts to what a copy has applied: wakes polls, ticks the partition's time, and notifies the watchers of the catalog
-//! and of leadership.
+//! Handles the events of a local replica: wakes polls, advances the partition's time, and notifies watchers of catalog
+//! and leadership changes.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::partition::Route;
 use crate::{CatalogChange, Router};
 
-/// Least time between two ticks of one partition: claims that end within it are handled by one tick.
+/// Minimum time between two ticks of one partition. Claims that expire within it share one tick.
 const TICK_PAUSE: Duration = Duration::from_millis(10);
 /// The longest sleep before the partition's time is read again: it jumps when a suspended machine resumes.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
@@ -21,19 +21,19 @@ const SLEEP_MAX: Duration = Duration::from_secs(5);
 /// A former leader still reports arrivals for this long, because its last entries can be applied while no node leads.
 const ARRIVALS_OVERLAP: Duration = Duration::from_secs(5);
 
-/// Runs as long as the node has its copy of the partition.
+/// Runs as long as the node has a replica of the partition.
 pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let partition = group.id();
     let mut known = Lead::default();
     let mut ticked = Instant::now();
     let mut overlap_ends = Instant::now();
-    // Runs beside the handling of other events: a tick takes as long as a commit, and without a leader a second.
+    // Runs concurrently with other events: a tick takes as long as a commit, or a second if there is no leader.
     let mut ticking = pin!(Fuse::terminated());
-    // Kept from turn to turn, of which there is one for each entry.
+    // Reused across iterations, because the loop runs once for each entry.
     let mut lead_changed = group.lead_changed(known);
     loop {
-        // Read from the same watch as `lead_changed`: the replica's own state may change a moment later, and nothing
-        // would wake this loop again.
+        // Read from the same watch as `leadership_changed`: the replica's own state may change a moment later, and
+        // nothing would wake this loop again.
         let leading = group.leader() == Some(router.node());
         let due = leading.then(|| group.read(|p| p.next_due())).flatten();
         group.events().arm(due);
@@ -79,7 +79,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
             }
             () = until(&group, due, ticked), if ticking.is_terminated() => {
                 ticked = Instant::now();
-                // If it fails the loop ticks again: what is due stays due.
+                // If the tick fails, the timer remains due and the loop ticks again.
                 ticking.set(route.tick().fuse());
             }
             () = &mut ticking => {}
@@ -98,14 +98,14 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
                 }
                 route.changed.all();
                 route.ship.notify_one();
-                // The new leader may hold what a poll could not get from the old one.
+                // The new leader may have messages that a poll could not get from the old one.
                 router.waiters().wake_all();
             }
         }
     }
 }
 
-/// Sleeps until the partition's time reaches `due`; for ever without one.
+/// Sleeps until the partition's time reaches `due`, or forever if `due` is `None`.
 async fn until(group: &Group, due: Option<Timestamp>, ticked: Instant) {
     let Some(due) = due else {
         return std::future::pending().await;
@@ -144,7 +144,8 @@ fn catalog_changed(router: &Router, pending: &Pending) {
         }
     }
     for queue in queues {
-        // Polls on a deleted queue end now, not at their time-outs. Those on a changed queue watch any new parts.
+        // Polls on a deleted queue end now instead of timing out. Polls on a changed queue start to watch any new
+        // partitions.
         if router
             .catalog()
             .read(|catalog| catalog.is_gone(*queue) || catalog.queue(*queue).is_some())

@@ -1,4 +1,4 @@
-//! Sends a proposal to its partition's leader, on whichever node, until it is applied.
+//! Sends a proposal to its partition's leader, local or remote, and retries until it is applied.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,19 +20,19 @@ use crate::proto;
 use crate::records::Records;
 use crate::standing::StandingClaims;
 
-/// Time-out of one attempt, after which the leader is looked up and the same proposal is sent again. A frozen leader is
-/// replaced in less time; a busy one still has the first attempt, and applies the proposal once.
+/// Timeout of one attempt, after which the leader is looked up and the same proposal is sent again. A frozen leader is
+/// replaced in less time. A busy leader still has the first attempt, and deduplicates the retry.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between two attempts at the same leader.
+/// Delay between two attempts at the same leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// Limit of bytes of stream records that are read from disk into one answer; the caller reads the rest itself. A single
-/// record may be this large.
+/// Maximum bytes of stream records that are read from disk into one response; the caller reads the rest itself. A
+/// single record may be this large.
 const ATTACHED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// What a proposal was answered with.
+/// The leader's response to a proposal.
 pub(crate) struct Answered {
     pub(crate) outcomes: Vec<Outcome>,
-    /// A replica that has applied this entry sees what the proposal did.
+    /// A replica that has applied this entry sees the proposal's effects.
     pub(crate) applied_index: u64,
 }
 
@@ -45,23 +45,24 @@ pub(crate) struct Proposer {
     pub(crate) standing: Arc<StandingClaims>,
 }
 
-/// An encoded proposal, with what its leader needs to know without decoding it.
+/// An encoded proposal, with the metadata that its leader needs without decoding it.
 pub(crate) struct EncodedProposal {
     /// An encoded `proto::Proposal`.
     pub(crate) proposal: Bytes,
-    /// Not empty if every command is a claim: the queues claimed from. While these have nothing, it is not proposed.
+    /// If every command is a claim, the queues that they claim from; otherwise empty. The leader skips Raft if these
+    /// queues have nothing to claim.
     pub(crate) claims_from: Vec<u64>,
-    /// Number of its commands.
+    /// The number of commands.
     pub(crate) count: usize,
-    /// The leader may batch it with small proposals of other lanes, for which it waits a moment.
+    /// Whether the leader may wait briefly to batch this proposal with small proposals of other queues.
     pub(crate) joins: bool,
     /// The cluster time after which the leader discards the proposal and returns no outcomes.
     pub(crate) expires_at_ms: Option<u64>,
 }
 
 impl EncodedProposal {
-    /// For another attempt. The first may have been applied and have claimed all that there was, so that it must not be
-    /// answered with nothing unseen: what it got is told to whoever proposes the same again.
+    /// The proposal to send as a retry, which must go through Raft. The first attempt may have claimed every available
+    /// message, so the shortcut for empty queues would lose its result. Deduplication returns that result to the retry.
     fn again(&self) -> Self {
         Self {
             proposal: self.proposal.clone(),
@@ -71,8 +72,8 @@ impl EncodedProposal {
     }
 }
 
-/// An attempt got no answer. The proposal may be applied all the same, so the very same bytes are sent again, to
-/// whoever leads by then.
+/// An attempt got no response. The proposal may still be applied, so the identical bytes are sent again to the current
+/// leader.
 struct NoAnswer;
 
 impl Proposer {
@@ -114,9 +115,8 @@ impl Proposer {
                         applied_index,
                     });
                 }
-                // Waits even if the refusal named another leader: a leader that hands over refuses and names its
-                // successor while this node still knows only the old one. The wait ends as soon as this node knows the
-                // new one.
+                // Wait even if the error named another leader: during a leadership transfer, the old leader names its
+                // successor before this node knows it. The wait ends as soon as this node learns of the new leader.
                 Err(NoAnswer) => self.wait_for_change(leader, deadline).await,
             }
             if leader.is_some() {
@@ -128,7 +128,7 @@ impl Proposer {
         }
     }
 
-    /// Waits until another leader is known, but not for long: the same leader may have recovered.
+    /// Waits briefly for a new leader. The wait is short because the same leader may have recovered.
     async fn wait_for_change(&self, leader: Option<NodeId>, deadline: Instant) {
         let pause = if leader.is_none() {
             Duration::from_secs(1)
@@ -173,7 +173,7 @@ impl Proposer {
             body,
             timeout,
         );
-        // An answer from a leader that has been replaced meanwhile may never come.
+        // A deposed leader may never respond.
         let reply = tokio::select! {
             reply = call => reply,
             _ = self.location.leader_changed(Some(leader)) => return Err(NoAnswer),
@@ -191,7 +191,7 @@ impl Proposer {
     }
 }
 
-/// An origin that was never used before: random by process, and counted within it.
+/// Returns a unique origin ID: a random base for each process, plus a counter.
 pub(crate) fn fresh_origin() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     static BASE: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
@@ -199,8 +199,8 @@ pub(crate) fn fresh_origin() -> u64 {
     (base.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed))).max(1)
 }
 
-/// At the leader: proposes, and puts the payloads of claimed messages into the outcomes. Answers also
-/// the entry that a replica must have applied to see the effect.
+/// On the leader: proposes, and attaches the payloads of claimed messages to the outcomes. Also returns the index that
+/// a replica must have applied to see the effects.
 pub(crate) async fn propose_at_leader(
     group: &Arc<Group>,
     records: &Records,
@@ -208,8 +208,8 @@ pub(crate) async fn propose_at_leader(
 ) -> Result<(Vec<Outcome>, u64), ProposeError> {
     if !encoded.claims_from.is_empty()
         && group.leads_with_all_applied()
-        // A follower may apply an entry first and wake a poll for it, which would get nothing here and not be woken
-        // again.
+        // A follower may apply an entry before the leader and wake a poll, which would get nothing here and not be
+        // woken again.
         && group.has_applied_its_log()
         && !any_claimable(group, &encoded.claims_from)
     {
@@ -228,7 +228,7 @@ pub(crate) async fn propose_at_leader(
     Ok((outcomes, group.applied_index()))
 }
 
-/// A queue that this replica does not know counts as claimable: the claim must go through Raft, to be answered
+/// A queue that this replica does not know counts as claimable: the claim must go through Raft to get the outcome
 /// `Misconfigured`.
 fn any_claimable(group: &Group, queues: &[u64]) -> bool {
     let now = group.now();

@@ -1,4 +1,4 @@
-//! Keeps the Raft log and the checkpoints small while disk space is low.
+//! Shrinks the Raft log and the checkpoints while disk space is low.
 //!
 //! The log normally retains hundreds of MiB of applied entries. Their files also hold stream payloads, so deleting a stream
 //! frees nothing until the log has deleted them.
@@ -21,7 +21,7 @@ const PURGE_INTERVAL: Duration = Duration::from_secs(4);
 const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
 /// Raft purges in the background, after the checkpoint has returned.
 const PURGE_DELAY: Duration = Duration::from_millis(200);
-/// The most that the log may copy out of old files: the entries since the last two checkpoints.
+/// The maximum bytes that the log may copy out of old files: the entries since the last two checkpoints.
 const COPIED_BYTES_MAX: u64 = 128 << 20;
 /// A replica with more unapplied entries than this is still replaying its log.
 const UNAPPLIED_ENTRIES_MAX: u64 = 32;

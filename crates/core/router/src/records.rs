@@ -18,10 +18,10 @@ use crate::members::Members;
 use crate::tier::Tier;
 use crate::{method, proto};
 
-/// Time-out of fetching a block from a peer.
+/// Timeout of fetching a block from a peer.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reads the messages of this node's copies.
+/// Reads the messages of this node's replicas.
 pub struct Records {
     /// This node.
     pub node: NodeId,
@@ -29,7 +29,7 @@ pub struct Records {
     pub blocks: Arc<BlockStore>,
     /// The peers from which unreadable blocks are fetched.
     pub members: Arc<Members>,
-    /// Runs the reads of the disk.
+    /// Runs the blocking disk reads.
     pub blocking: Blocking,
     /// The records of shards that have moved to an object store.
     pub tier: Arc<Tier>,
@@ -43,15 +43,14 @@ pub struct BlockRead {
 }
 
 impl Records {
-    /// One message's record; None if it is gone or tiered, or no replica can read it now.
+    /// Reads one message's record; `None` if it was deleted or tiered, or no replica can read it now.
     #[boxed]
     pub async fn record(&self, group: &Group, queue: QueueId, position: u64) -> Option<Record> {
         let location = group.read(|partition| partition.locate(queue, position))?;
         self.record_at(group, location, position).await
     }
 
-    /// As [`Self::record`], for those who go through a log from front to back: the first record of a block has the next
-    /// block read, so that it is in memory when its turn comes.
+    /// Like [`Self::record`], for sequential readers: reading the first record of a block prefetches the next block.
     #[boxed]
     pub async fn next_record(
         &self,
@@ -99,7 +98,7 @@ impl Records {
         }
     }
 
-    /// Begins to read a block.
+    /// Starts reading a block in the background.
     pub fn begin(&self, id: BlockId) -> BlockRead {
         let read = match self.blocks.resident_block(id) {
             Some(records) => Started::Done(Ok(records)),
@@ -111,7 +110,7 @@ impl Records {
         BlockRead { id, read }
     }
 
-    /// The records of a block from a position on; None if no replica can read it now.
+    /// The records of a block, starting at `position`; `None` if no replica can read the block now.
     #[boxed]
     pub async fn block_from(
         &self,
@@ -128,14 +127,14 @@ impl Records {
         Some(records.map(|(_, record)| record.clone()).collect())
     }
 
-    /// Replaces blocks that could not be read by a peer's copy. One that can be read by now stays as it is.
+    /// Repairs unreadable blocks from peers. A block that has become readable meanwhile is left unchanged.
     pub(crate) async fn restore_blocks(&self, group: &Group, blocks: BTreeSet<BlockId>) {
         for id in blocks {
             self.block_from(group, self.begin(id), 0).await;
         }
     }
 
-    /// Replaces an unreadable block by the copy of the first peer that has one.
+    /// Replaces an unreadable block with that of the first peer that can read it.
     async fn restore_block(
         &self,
         group: &Group,

@@ -1,7 +1,7 @@
 //! Reports to a partition which claims were not delivered, and finds the claims of proposals whose result was lost (ADR 84).
 //!
 //! A report must be applied at most once, because a later claim can have the same generation. The resolver therefore
-//! numbers its proposals like a lane, and retries each with the same number.
+//! numbers its proposals like a proposal queue, and retries each with the same sequence number.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,11 +21,12 @@ use crate::ClaimGuard;
 use crate::inbox::{self, Inbox};
 use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
 
-/// Limit of reports that wait for one partition. Further claims end with their visibility timeout.
+/// Maximum number of queued reports for one partition. Further claims end with their visibility timeout.
 const REPORTS_MAX: usize = 16_384;
-/// Limit of reports in one proposal.
+/// Maximum number of reports in one proposal.
 const PROPOSAL_REPORTS_MAX: usize = 256;
-/// Limit of failed proposals that wait for a probe. During an outage, only the oldest are likely to have been applied.
+/// Maximum number of failed proposals that wait for a probe. During an outage, only the oldest are likely to have been
+/// applied.
 const PROBES_MAX: usize = 256;
 /// How long a report or a probe is retried: well within the ten minutes for which a partition detects duplicates.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
@@ -92,7 +93,7 @@ struct QueuedReport {
     _pending: TaskTrackerToken,
 }
 
-/// The sequence numbers of a lane's failed proposals whose results the partition must retain for a probe.
+/// The sequence numbers of a proposal queue's failed proposals, whose results the partition must retain for a probe.
 #[derive(Clone, Default)]
 pub(crate) struct Unresolved(Arc<Mutex<BTreeSet<u64>>>);
 
@@ -117,8 +118,8 @@ impl Unresolved {
     }
 }
 
-/// An empty proposal with the numbers of a failed one. If that one was applied, the probe returns its stored result.
-/// Otherwise the probe takes its place, so that it is never applied.
+/// An empty proposal with the origin and sequence number of a failed one. If the failed proposal was applied, the probe
+/// returns its stored result. Otherwise the probe consumes its sequence number, so that it is never applied.
 pub(crate) struct Probe {
     origin: u64,
     sequence: u64,
@@ -279,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn older_formats_get_only_commands_that_they_know() {
+    fn report_uses_only_commands_that_the_format_supports() {
         let command = |format, log, has_attempt, resolution| {
             let receipt = Some(proto::ReceiptRef {
                 position: 1,

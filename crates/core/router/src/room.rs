@@ -14,23 +14,23 @@ use levada_types::{NodeId, PartitionId};
 
 use crate::{RouteError, Router};
 
-/// Below this much free space, in bytes, sends are refused.
+/// Sends are rejected when free space is below this many bytes.
 pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
-/// Sends are refused while more bytes of messages than this wait to be written to this node's disk. Only the node that
-/// takes the send checks: the members do about the same work, so its disk stands for all.
+/// Sends are rejected while more bytes of messages than this wait to be written to this node's disk. Only the node that
+/// receives the send checks this: all members do similar work, so its disk is representative.
 const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
-/// How often free space is looked at.
+/// The interval at which free space is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The interval below [`LOW_SPACE_BYTES`], which a replica that is catching up could use within a second.
 const LOW_SPACE_INTERVAL: Duration = Duration::from_millis(100);
-/// The part of the reserve that only deletes, checkpoints and the catalog may use.
+/// The portion of the reserve that only deletes, checkpoints and the catalog may use.
 const LAST_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
-/// The part of the reserve that compaction leaves to the Raft log and the checkpoints.
+/// The portion of the reserve that compaction leaves to the Raft log and the checkpoints.
 const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// From this format on, all members stop replicating when they are full.
 const PAUSE_FORMAT: u32 = 6;
 
-/// Asks how much room the file system of a directory has.
+/// Returns the free and total space of a directory's file system.
 pub type AskSpace = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
 
 impl Router {
@@ -84,10 +84,10 @@ impl Router {
         2 * healthy.count() > voters.len()
     }
 
-    /// The nearest part of a queue or topic that has free space.
+    /// Chooses the nearest of a queue's or topic's partitions that has free space.
     ///
     /// # Errors
-    /// As [`Self::check_capacity`], if no part accepts a send.
+    /// Like [`Self::check_capacity`], if no partition accepts a send.
     pub fn part_for_send(&self, parts: &[PartitionId]) -> Result<PartitionId, RouteError> {
         let mut part = self.nearest(parts).ok_or(RouteError::Unavailable)?;
         if !self.has_space(part) {
@@ -114,7 +114,7 @@ impl Router {
     }
 }
 
-/// Runs until the node goes down.
+/// Monitors free disk space until the node stops.
 pub async fn watch_space(router: Router, dir: PathBuf, ask: Arc<AskSpace>) {
     let mut space = SpaceWatch::new(FREE_SPACE_RESERVE_BYTES);
     loop {

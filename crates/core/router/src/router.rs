@@ -1,4 +1,4 @@
-//! One handle on every partition: where it is, how to write to it, and this node's copy of the catalog.
+//! The [`Router`]: a node's handle for locating and writing to every partition, and for reading the local catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,14 +32,14 @@ use crate::standing::StandingClaims;
 use crate::waiters::Waiters;
 use crate::{CopyTask, RouteError, Supervisor};
 
-/// The outcome of a change of the catalog: what it gave, or why it was refused.
+/// The result of a catalog change. The outer error is a routing failure; the inner error is the catalog's rejection.
 pub type Change<T> = Result<Result<T, CatalogRefusal>, RouteError>;
 
 /// How long a request may take, leaving time for an election and a second try before an SDK gives up.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time-out of asking another node for its read index.
+/// Timeout of requesting the leader's read index.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause before a leader that did not answer is asked again, unless another leader is known earlier.
+/// Delay before retrying a leader that did not respond, unless a new leader becomes known first.
 const LEADER_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long a stopping node waits for the release of undelivered messages: long enough for an election.
@@ -51,25 +51,25 @@ pub struct Router {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// What a router is made from.
+/// The components from which a [`Router`] is built.
 pub struct RouterParts {
     /// This node.
     pub node: NodeId,
     /// The members.
     pub members: Arc<Members>,
-    /// This node's copies.
+    /// This node's replicas.
     pub replicas: Arc<Replicas>,
     /// Reads stored messages.
     pub records: Arc<Records>,
-    /// This node's copy of the catalog.
+    /// This node's replica of the catalog.
     pub catalog: Arc<Group>,
-    /// Ends the node's tasks.
+    /// Cancels the node's tasks.
     pub stop: CancellationToken,
-    /// What the crates above registered to run on every node.
+    /// The hooks that higher-level crates have registered.
     pub duties: Duties,
 }
 
-/// What the clones of a router share.
+/// The state that all clones of a router share.
 pub(crate) struct Shared {
     node: NodeId,
     members: Arc<Members>,
@@ -78,15 +78,15 @@ pub(crate) struct Shared {
     waiters: Waiters,
     standing: Arc<StandingClaims>,
     catalog: CatalogCopy,
-    /// Every partition, whether or not this node has a copy. Entries are never removed.
+    /// The route to every partition, whether or not it has a local replica. Entries are never removed.
     partitions: RwLock<BTreeMap<PartitionId, Arc<Route>>>,
     loads: Loads,
     dropped: DropCounters,
-    /// The disk is nearly full: sends are refused.
+    /// The disk is nearly full, so sends are rejected.
     pub(crate) disk_full: AtomicBool,
     /// Set when a block was repaired, because the damaged file may also be part of the log.
     pub(crate) must_purge_log: AtomicBool,
-    /// The node is shutting down, and takes no leadership back.
+    /// The node is shutting down, and must not regain any leadership.
     leaving: AtomicBool,
     stop: CancellationToken,
     tasks: TaskTracker,
@@ -95,16 +95,16 @@ pub(crate) struct Shared {
     supervisor: Supervisor,
     /// The catalog's generation, for tasks that act on its changes.
     pub(crate) catalog_generation: watch::Sender<u64>,
-    /// Changes whenever this node begins or ceases to lead a partition.
+    /// Changes whenever this node gains or loses the leadership of a partition.
     pub(crate) led: watch::Sender<u64>,
-    /// Some partition has no copy here, or should not have one: its leader is learned from the other members, by
+    /// Some partition has no local replica, or should not have one, so its leader must be discovered through
     /// [`crate::leader_gossip`].
     partial: watch::Sender<bool>,
     pub(crate) duties: Duties,
 }
 
 impl Router {
-    /// Knows no partition yet; see [`Router::add_route`].
+    /// Creates a router without routes; see [`Router::add_route`].
     pub fn new(parts: RouterParts) -> Self {
         let shared = Shared {
             node: parts.node,
@@ -125,8 +125,8 @@ impl Router {
             releases: TaskTracker::new(),
             supervisor: Supervisor::default(),
             catalog_generation: watch::Sender::new(0),
-            // Random, as a peer may remember a number from before a restart of this node; not 0, which stands for a
-            // peer that remembers none.
+            // Random, because a peer may remember a value from before this node restarted. Never 0, which a peer sends
+            // when it has no value.
             led: watch::Sender::new(rand::random::<u64>() | 1),
             partial: watch::Sender::new(false),
             duties: parts.duties,
@@ -142,13 +142,13 @@ impl Router {
         self.shared.node
     }
 
-    /// The members, as far as this node knows.
+    /// This node's view of the members.
     #[inline]
     pub fn members(&self) -> &Members {
         &self.shared.members
     }
 
-    /// This node's copies.
+    /// This node's replicas.
     #[inline]
     pub fn replicas(&self) -> &Replicas {
         &self.shared.replicas
@@ -166,13 +166,13 @@ impl Router {
         &self.shared.waiters
     }
 
-    /// The claims that waiting long polls offer to this node's sends.
+    /// The receives of waiting long polls, which can share a log entry with this node's sends.
     #[inline]
     pub fn standing_claims(&self) -> &StandingClaims {
         &self.shared.standing
     }
 
-    /// This node's copy of the catalog.
+    /// This node's replica of the catalog.
     #[inline]
     pub fn catalog(&self) -> &CatalogCopy {
         &self.shared.catalog
@@ -195,12 +195,12 @@ impl Router {
         self.all_routes().get(&partition).cloned()
     }
 
-    /// The routes to all partitions, in the order of their numbers.
+    /// The routes to all partitions, ordered by ID.
     pub fn routes(&self) -> Vec<Arc<Route>> {
         self.all_routes().values().cloned().collect()
     }
 
-    /// The partitions of which this node has a copy.
+    /// The Raft groups of which this node has a replica.
     pub fn hosted(&self) -> Vec<Arc<Group>> {
         self.all_routes()
             .values()
@@ -208,7 +208,7 @@ impl Router {
             .collect()
     }
 
-    /// How many partitions there are, the catalog among them.
+    /// The number of partitions, including the catalog.
     pub fn partition_count(&self) -> usize {
         self.all_routes().len()
     }
@@ -218,8 +218,8 @@ impl Router {
         partitions.read().unwrap_or_else(|e| e.into_inner())
     }
 
-    /// Returns the route to a partition, and creates it if this node has just learned of the partition; with its copy
-    /// if one is open.
+    /// Returns the route to a partition, creating it if necessary. A new route is attached to the local replica if one
+    /// is open.
     pub fn add_route(&self, partition: PartitionId) -> Arc<Route> {
         let proposer = Proposer {
             node: self.node(),
@@ -244,14 +244,14 @@ impl Router {
             .clone()
     }
 
-    /// A partition's group, if this node leads it by the leadership watch. The replica's own state may change a moment
-    /// later than the watch: a task that the watch has woken would skip the partition.
+    /// A partition's group, if the leadership watch names this node as its leader. Tasks that the watch wakes must use
+    /// this: the replica's own state may change a moment later, so they would skip the partition.
     pub fn led_by_watch(&self, partition: PartitionId) -> Option<Arc<Group>> {
         let group = self.route(partition)?.group()?;
         (group.leader() == Some(self.node())).then_some(group)
     }
 
-    /// Whether there is a leader and it is alive, as far as this node sees.
+    /// Whether `leader` is known and reachable from this node.
     pub fn is_healthy(&self, leader: Option<NodeId>) -> bool {
         match leader {
             None => false,
@@ -260,7 +260,7 @@ impl Router {
         }
     }
 
-    /// Whether a majority of these voters is alive and can store entries, as far as this node sees.
+    /// Whether a majority of `voters` is reachable from this node and can store entries.
     pub fn has_majority(&self, voters: &BTreeSet<NodeId>) -> bool {
         let stalled = self.members().stalled();
         let alive = voters
@@ -276,7 +276,7 @@ impl Router {
         }
     }
 
-    /// Follows the catalog's generation.
+    /// Subscribes to the catalog's generation.
     pub fn catalog_changes(&self) -> watch::Receiver<u64> {
         self.shared.catalog_generation.subscribe()
     }
@@ -286,17 +286,17 @@ impl Router {
         self.catalog().read(|c| c.members().next().is_some())
     }
 
-    /// Resolves when the catalog's generation is not `than`.
+    /// Waits until the catalog's generation differs from `previous`.
     #[boxed]
     pub async fn catalog_changed(&self, than: u64) {
-        // The sender lives in `self`.
+        // Cannot fail: `self` owns the sender.
         let _ = self
             .catalog_changes()
             .wait_for(|generation| *generation != than)
             .await;
     }
 
-    /// Changes whenever this node begins or ceases to lead a partition.
+    /// Subscribes to a counter that changes whenever this node gains or loses the leadership of a partition.
     pub fn led_changes(&self) -> watch::Receiver<u64> {
         self.shared.led.subscribe()
     }
@@ -312,7 +312,7 @@ impl Router {
         self.shared.partial.subscribe()
     }
 
-    /// Updates what [`Self::is_partial`] tells.
+    /// Recomputes [`Self::needs_leader_gossip`].
     pub fn look_for_gaps(&self) {
         self.shared.partial.send_if_modified(|partial| {
             let was = std::mem::replace(partial, !self.has_all() || self.is_disk_stalled());
@@ -337,12 +337,12 @@ impl Router {
         }
     }
 
-    /// Whether the node is shutting down: it takes no leadership back.
+    /// Whether the node is shutting down, and must not regain any leadership.
     pub fn is_leaving(&self) -> bool {
         self.shared.leaving.load(Ordering::Relaxed)
     }
 
-    /// Ends the node's tasks.
+    /// The token that cancels the node's tasks.
     pub fn stop(&self) -> &CancellationToken {
         &self.shared.stop
     }
@@ -392,7 +392,7 @@ impl Router {
         self.shared.tasks.wait().await;
     }
 
-    /// The tasks that the crates above run for each local copy.
+    /// The tasks that higher-level crates run for each local replica.
     pub fn copy_tasks(&self) -> &[CopyTask] {
         &self.shared.duties.beside_copies
     }
@@ -401,7 +401,8 @@ impl Router {
         self.shared.duties.watchers.iter().map(|watcher| &**watcher)
     }
 
-    /// Has a command applied by a partition.
+    /// Submits a command to a partition. Returns its outcome, and the index that a replica must have applied to see its
+    /// effect.
     pub fn write(
         &self,
         partition: PartitionId,
@@ -421,7 +422,7 @@ impl Router {
         Ok((applied.outcome, applied.index))
     }
 
-    /// Changes the catalog. When it returns, this node's copy has applied the change.
+    /// Changes the catalog, and waits until the local catalog has applied the change.
     #[boxed]
     pub async fn change(&self, kind: catalog::Kind) -> Change<catalog_outcome::Kind> {
         let command = command::Kind::Catalog(Box::new(Catalog { kind: Some(kind) }));
@@ -439,14 +440,13 @@ impl Router {
         })
     }
 
-    /// As [`Self::change`], for a change without a result.
+    /// Like [`Self::change`], for a change without a result.
     #[boxed]
     pub async fn plain_change(&self, kind: catalog::Kind) -> Change<()> {
         Ok(self.change(kind).await?.map(|_| ()))
     }
 
-    /// Looks something up in this node's copy of the catalog. Before it answers that there is nothing, the copy catches
-    /// up with the leader.
+    /// Runs a lookup in the local catalog. On a miss, catches up with the leader and tries once more.
     pub async fn find_in_catalog<T>(
         &self,
         look: impl Fn() -> Option<T>,
@@ -458,13 +458,13 @@ impl Router {
         Ok(look())
     }
 
-    /// Waits until this node's copy of the catalog holds all that was acknowledged before the call.
+    /// Waits until the local catalog has applied everything that was acknowledged before the call.
     #[boxed]
     pub async fn catch_up_catalog(&self) -> Result<(), RouteError> {
         self.catch_up(self.catalog().group()).await
     }
 
-    /// As [`Self::catch_up_catalog`], for this node's copy of any partition.
+    /// Like [`Self::catch_up_catalog`], for the local replica of any partition.
     #[boxed]
     pub async fn catch_up(&self, group: &Group) -> Result<(), RouteError> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
@@ -491,14 +491,15 @@ impl Router {
                 };
             }
             let until = deadline.min(Instant::now() + LEADER_PAUSE);
-            // At the time-out the leader is asked again, changed or not.
+            // After a timeout, the request is retried even if the leader is unchanged.
             let _ = tokio::time::timeout_at(until, group.leader_changed(leader)).await;
         }
         Err(RouteError::Unavailable)
     }
 }
 
-/// Passes a refusal on. Any other outcome does not belong to the command, which is a bug: it is logged.
+/// Handles a catalog outcome that the caller did not match. An error is passed through. Any other outcome has the wrong
+/// type for the command, which is a bug, and is logged.
 pub fn unexpected<T>(outcome: Result<catalog_outcome::Kind, CatalogRefusal>) -> Change<T> {
     match outcome {
         Err(refusal) => Ok(Err(refusal)),

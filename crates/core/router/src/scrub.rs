@@ -145,7 +145,7 @@ impl Router {
         Verdict::Repaired
     }
 
-    /// Returns the copy of the first other replica that can read a block.
+    /// Fetches a block from the first other replica that can read it.
     #[boxed]
     pub async fn fetch_from_peers(
         &self,
@@ -186,7 +186,7 @@ impl Router {
         let (router, blocking) = (self.clone(), self.records().blocking);
         let scrub = move || {
             let throttle = |bytes: u64| {
-                // In place, a sleep would stop the whole node.
+                // When blocking work runs inline, a sleep would stall the whole node.
                 if blocking == Blocking::OnThreads {
                     std::thread::sleep(read_time(bytes, bytes_per_sec));
                 }

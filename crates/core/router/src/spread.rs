@@ -1,4 +1,4 @@
-//! Has the other members catch up with the catalog.
+//! Makes the other members catch up with the catalog.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use levada_types::boxed;
 use crate::{Router, method};
 
 impl Router {
-    /// Waits until every member that lives has the catalog as it is now, each for so long at most.
+    /// Waits until every reachable member has applied the current catalog, or until `timeout` expires.
     #[boxed]
     pub async fn spread_catalog(&self, time_max: Duration) {
         let mut others = self.members().all();
@@ -20,7 +20,7 @@ impl Router {
             let Some(peer) = self.members().peer(node) else {
                 return;
             };
-            // Answered once the member's copy has caught up.
+            // The member responds once its local catalog has caught up.
             let call = peer.call(Class::Request, method::SPARE, 0, Bytes::new(), time_max);
             if let Err(error) = call.await {
                 tracing::debug!(%node, %error, "a member did not confirm a metadata change; it will catch up later");

@@ -1,7 +1,8 @@
-//! Standing claims: the receive commands of this node's waiting long polls (ADR 71).
+//! Pending receives: the receive commands of this node's waiting long polls (ADR 71).
 //!
-//! A lane that proposes sends to a queue appends enough of that queue's standing claims, so that one log entry both stores
-//! and claims the messages. A claim is either taken by one lane or withdrawn by its poll, never both.
+//! A proposal queue that proposes sends to a queue appends enough of that queue's pending receives, so that one log
+//! entry both stores and claims the messages. A pending receive is either taken by one proposal queue or withdrawn by
+//! its poll, never both.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,14 +22,14 @@ type Response = Result<Applied, RouteError>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(QueueId, u64);
 
-/// The standing claims of one node: at most one for each waiting poll.
+/// The pending receives of one node: at most one for each waiting poll.
 #[derive(Default)]
 pub struct StandingClaims {
     offers: Mutex<BTreeMap<Ticket, Offer>>,
     tickets: AtomicU64,
 }
 
-/// The lane's side of a standing claim.
+/// The proposal queue's side of a pending receive.
 pub(crate) struct Offer {
     pub(crate) command: EncodedCommand,
     pub(crate) reply: oneshot::Sender<Response>,
@@ -37,7 +38,8 @@ pub(crate) struct Offer {
     taken_by: Arc<OnceLock<PartitionId>>,
 }
 
-/// The poll's side of a standing claim. Dropping it withdraws the claim, or releases its messages if a lane has taken it.
+/// The poll's side of a pending receive. Dropping it withdraws the receive, or releases its messages if a proposal
+/// queue has taken it.
 pub struct StandingClaim<'a> {
     claims: &'a StandingClaims,
     ticket: Ticket,
@@ -52,7 +54,7 @@ impl StandingClaims {
         Ticket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Offers a receive command for up to `messages_max` messages to the lanes of `partitions`.
+    /// Offers a receive command for up to `messages_max` messages to the proposal queues of `partitions`.
     pub fn offer(
         &self,
         ticket: Ticket,
@@ -79,7 +81,7 @@ impl StandingClaims {
         }
     }
 
-    /// Takes the oldest claims that together can receive `messages`, but at most `claims_max`.
+    /// Takes the oldest pending receives that together can receive `messages`, but at most `claims_max` of them.
     pub(crate) fn take(
         &self,
         queue: QueueId,
@@ -110,7 +112,7 @@ impl StandingClaims {
 }
 
 impl StandingClaim<'_> {
-    /// Waits until a lane has taken the claim and its proposal has completed. This method is cancel safe.
+    /// Waits until a proposal queue has taken the receive and its proposal has completed. This method is cancel safe.
     pub async fn completed(&mut self) {
         if self.response.is_none() {
             let response = (&mut self.receiver).await;
@@ -118,14 +120,14 @@ impl StandingClaim<'_> {
         }
     }
 
-    /// Withdraws the claim. If a lane has already taken it, returns that lane's partition: the caller should then
-    /// await [`Self::outcome`].
+    /// Withdraws the receive. If a proposal queue has already taken it, returns that queue's partition: the caller
+    /// should then await [`Self::outcome`].
     pub fn withdraw(&self) -> Option<PartitionId> {
         self.claims.lock().remove(&self.ticket);
         self.taken_by.get().copied()
     }
 
-    /// Waits for the outcome of a taken claim. The outcome is empty if the proposal failed.
+    /// Waits for the outcome of a receive that was taken. The outcome is empty if the proposal failed.
     pub async fn outcome(mut self) -> (ReceiveOutcome, ClaimGuard) {
         self.completed().await;
         let response = self.response.take().and_then(Result::ok);
@@ -158,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn takes_the_oldest_claims_that_cover_the_messages() {
+    fn take_returns_oldest_receives_that_cover_the_messages() {
         let claims = StandingClaims::default();
         let [first, second, third] = [QUEUE; 3].map(|queue| claims.ticket(queue));
         let polls = [third, first, second].map(|ticket| offer(&claims, ticket));
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn respects_queue_partition_limit_and_cancellation() {
+    fn take_respects_queue_partition_limit_and_cancellation() {
         let claims = StandingClaims::default();
         let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.ticket(queue)));
         assert!(claims.take(QueueId(6), PART, 100, 32).is_empty());
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_taken_claim_returns_its_outcome_after_the_wait_has_ended() {
+    async fn taken_receive_returns_its_outcome_after_withdrawal() {
         let claims = StandingClaims::default();
         let mut poll = offer(&claims, claims.ticket(QUEUE));
         let taken = claims.take(QUEUE, PART, 1, 32).remove(0);

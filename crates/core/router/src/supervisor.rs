@@ -17,7 +17,7 @@ const REPORTED_FOR: Duration = Duration::from_secs(600);
 /// The failures of one kind of task since the node started.
 #[derive(Clone, Copy, Debug)]
 pub struct TaskFailures {
-    /// Their number.
+    /// The number of failures.
     pub count: u64,
     last_at: Instant,
 }

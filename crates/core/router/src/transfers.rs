@@ -1,8 +1,8 @@
-//! Ships what a partition's outboxes hold to the partitions that it is for: dead letters, moved messages and published
-//! ones. The engine numbers the items, so shipping one twice changes nothing.
+//! Sends the contents of a partition's outboxes to their destination partitions: dead-lettered, moved and published
+//! messages. The engine numbers the items, so a repeated shipment is deduplicated.
 //!
-//! Each destination has a loop of its own while there is something for it, so that none waits for another. The next
-//! shipment is sent while the last one is acknowledged to the source.
+//! Each destination with pending items has its own loop, so that one destination cannot block another. The next
+//! shipment is sent while the previous one is being acknowledged to the source.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,20 +18,20 @@ use levada_types::{PartitionId, QueueId};
 use crate::partition::Route;
 use crate::{RouteError, Router};
 
-/// Limit of items in one shipment.
+/// Maximum number of items in one shipment.
 const ITEMS_MAX: usize = 4_096;
-/// Bytes of payloads after which a shipment is closed.
+/// A shipment is closed once its payloads exceed this size.
 const SHIPMENT_BYTES: usize = 512 * 1024;
-/// Bytes that a shipment's payloads take at the destination, after which it is closed: a published message is carried
-/// once but stored once for each queue, in memory at first.
+/// A shipment is also closed once its payloads would occupy this much at the destination: a published message is sent
+/// once, but stored once for each queue, initially in memory.
 const ARRIVING_BYTES: usize = 8 * 1024 * 1024;
-/// Destinations that are shipped to at one time: more than a partition is likely to have, and those with a live leader
-/// come first.
+/// Maximum number of destinations that are served concurrently. A partition rarely has more, and those with a reachable
+/// leader come first.
 const DESTINATIONS_AT_ONCE: usize = 32;
-/// Pause before a shipment that failed is tried again.
+/// Delay before a failed shipment is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Runs as long as the node has its copy of the partition.
+/// Runs as long as the node has a replica of the partition.
 pub async fn ship(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let mut under_way = FuturesUnordered::new();
     let mut busy: BTreeSet<PartitionId> = BTreeSet::new();
@@ -53,7 +53,7 @@ pub async fn ship(router: Router, route: Arc<Route>, group: Arc<Group>) {
     }
 }
 
-/// Destinations for which there is something to ship; those with a live leader come first.
+/// The destinations with pending items. Those with a reachable leader come first.
 fn sorted_destinations(router: &Router, group: &Group) -> Vec<PartitionId> {
     let mut destinations = group.read(|p| p.outbox_destinations());
     destinations.sort_by_key(|destination| {
@@ -63,9 +63,9 @@ fn sorted_destinations(router: &Router, group: &Group) -> Vec<PartitionId> {
     destinations
 }
 
-/// Ships to one destination until there is nothing more, or a shipment has failed.
+/// Sends shipments to one destination until its outbox is empty or a shipment fails.
 async fn ship_to(router: &Router, group: &Group, destination: PartitionId) -> PartitionId {
-    // Up to which number the destination has applied everything, and up to which the source knows that.
+    // The last item that the destination has applied, and the last one that was acknowledged to the source.
     let (mut arrived, mut acknowledged) = (0, 0);
     while group.leader() == Some(router.node()) {
         let is_news = arrived > acknowledged;
@@ -109,7 +109,7 @@ async fn pause() {
     tokio::time::sleep(RETRY_PAUSE).await;
 }
 
-/// The next shipment; empty if there is nothing to ship, None if its first message cannot be read.
+/// Builds the next shipment, which is empty if nothing is pending. Returns `None` if its first message cannot be read.
 async fn load(
     router: &Router,
     group: &Group,
@@ -131,7 +131,7 @@ async fn load(
                 .next_record(group, item.from_queue, item.position)
                 .await;
             if record.is_none() {
-                // It was dropped with its queue or topic, or cannot be read.
+                // The message was dropped with its queue or topic, or cannot be read.
                 if group.read(|p| p.locate(item.from_queue, item.position).is_some()) {
                     tracing::error!(partition = %group.id(), queue = %item.from_queue, position = item.position,
                         "failed to read a message that is being moved to another queue; will retry");
@@ -147,7 +147,7 @@ async fn load(
 /// The result of sending a shipment.
 enum Sent {
     Arrived,
-    /// Not applied in full; it can be sent again at once.
+    /// Only partly applied; it can be resent immediately.
     Incomplete,
     Failed,
 }
@@ -169,7 +169,7 @@ async fn send(router: &Router, destination: PartitionId, shipment: Shipment) -> 
     }
 }
 
-/// Tells the source how far everything has arrived, if that is news.
+/// If `needs_ack` is set, acknowledges to the source that the destination has applied all items up to `through`.
 async fn acknowledge(
     router: &Router,
     source: PartitionId,

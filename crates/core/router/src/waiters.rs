@@ -1,7 +1,7 @@
-//! Parked long polls of this node, by queue. A parked poll holds a place in a list and nothing else.
+//! This node's parked long polls, by queue. A parked poll holds only a slot in a wait list.
 //!
-//! Wakes come from what this node's replicas apply, so a message that was sent through another node wakes a poll here,
-//! too. A wake that reaches a poll that has gone away, or that got its messages otherwise, is passed on to the next.
+//! Wake-ups come from the entries that local replicas apply, so a message that was sent through another node also wakes
+//! a poll here. A wake-up for a poll that was cancelled, or that already has its messages, is passed to the next poll.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -19,7 +19,7 @@ pub struct Waiters {
 struct Queue {
     notify: Arc<Notify>,
     count: u32,
-    /// For listeners, all of which hear of every wake.
+    /// Notifies all listeners of every wake-up.
     heard: Arc<Notify>,
     listeners: u32,
 }
@@ -28,22 +28,22 @@ struct Queue {
 pub struct Listener<'a> {
     waiters: &'a Waiters,
     queue: QueueId,
-    /// Woken whenever messages become claimable.
+    /// Notified whenever messages become claimable.
     pub heard: Arc<Notify>,
 }
 
-/// A parked poll; it gives its place in the line up when dropped.
+/// A parked poll. Dropping it removes it from the wait list.
 pub struct ParkedPoll<'a> {
     waiters: &'a Waiters,
     queue: QueueId,
-    /// Woken when it is this poll's turn.
+    /// Notified when this poll should try to claim messages.
     pub notify: Arc<Notify>,
     /// If the poll is dropped while this is set, the next poll is woken for the remaining messages.
     pub is_claiming: bool,
 }
 
 impl Waiters {
-    /// Parks a poll on a queue, behind those that are there.
+    /// Parks a poll at the end of a queue's wait list.
     pub fn park(&self, queue: QueueId) -> ParkedPoll<'_> {
         let mut queues = self.lock();
         let parked = queues.entry(queue).or_default();
@@ -56,7 +56,7 @@ impl Waiters {
         }
     }
 
-    /// Subscribes to a queue's wake-ups without taking a poll's turn.
+    /// Subscribes to a queue's wake-ups without consuming those of the polls.
     pub fn listen(&self, queue: QueueId) -> Listener<'_> {
         let mut queues = self.lock();
         let parked = queues.entry(queue).or_default();
@@ -68,7 +68,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes as many polls as there are messages for, the longest parked first.
+    /// Wakes up to one poll for each message, starting with the oldest poll.
     pub fn wake(&self, queue: QueueId, messages: u32) {
         let queues = self.lock();
         let Some(parked) = queues.get(&queue) else {
@@ -80,7 +80,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes every poll: what they wait on may be anywhere now.
+    /// Wakes every poll and listener, for example because leadership or a replica has moved.
     pub fn wake_all(&self) {
         for parked in self.lock().values() {
             parked.heard.notify_waiters();
@@ -88,7 +88,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes a poll if the caller's is not the only one: the caller may have left messages behind.
+    /// Wakes a poll if the caller's is not the only one, because the caller may not have claimed all messages.
     pub fn wake_another(&self, queue: QueueId) {
         if let Some(parked) = self.lock().get(&queue).filter(|p| p.count > 1) {
             parked.notify.notify_one();
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_message_wakes_one_poll_and_a_lost_wake_is_passed_on() {
+    async fn one_message_wakes_one_poll_and_unused_wake_up_goes_to_next_poll() {
         let waiters = Waiters::default();
         let queue = QueueId(1);
         let (a, b) = (waiters.park(queue), waiters.park(queue));
@@ -146,7 +146,7 @@ mod tests {
         let mut second = Box::pin(b.notify.notified());
         assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
         waiters.wake(queue, 1);
-        // The first is woken, but goes away before it looks: the second gets the wake.
+        // The first poll is woken but cancelled before it runs, so the second gets the wake-up.
         drop(first);
         assert!(second.now_or_never().is_some());
         drop((a, b));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_listener_hears_and_takes_no_turn() {
+    async fn listener_is_notified_without_consuming_a_poll_wake_up() {
         let waiters = Waiters::default();
         let queue = QueueId(1);
         let (poll, listener) = (waiters.park(queue), waiters.listen(queue));

@@ -1,4 +1,4 @@
-//! The part of an object that one request downloads and one cache entry holds.
+//! The section of an object that one request downloads and one cache entry holds.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -28,12 +28,12 @@ pub(super) struct Part {
     pub(super) span: Span,
 }
 
-/// A decoded [`Part`].
+/// A decoded [`Section`].
 #[derive(Clone, Default)]
 pub(super) struct Content {
-    /// The object's chunks, if the part includes the header.
+    /// The object's chunks, if the section includes the header.
     pub(super) chunks: Arc<[Chunk]>,
-    /// The records of each chunk that the part includes.
+    /// The records of each chunk that the section includes.
     pub(super) records: Arc<[BlockRecords]>,
 }
 
@@ -48,7 +48,7 @@ impl Part {
 
     pub(super) fn cache_key(&self) -> Key {
         let offset = match self.span {
-            // No other part starts at the end of the object.
+            // No other section starts at the end of the object.
             Span::Whole => self.range().end,
             _ => self.range().start,
         };

@@ -54,7 +54,7 @@ pub struct ReadStats {
     pub downloaded_bytes: AtomicU64,
     /// Failed reads.
     pub errors: AtomicU64,
-    /// Those of them that found an object missing, truncated or corrupt.
+    /// Failed reads that found an object missing, truncated or corrupt.
     pub damaged: AtomicU64,
 }
 
@@ -113,7 +113,7 @@ impl Tier {
             Ok(bytes)
         };
         let result = timeout(TRANSFER_TIMEOUT, download).await;
-        // Not counted as damage: a backup may ask for an object that has expired since.
+        // Not counted as damage: a backup may request an object that has expired since.
         result
             .unwrap_or(Err(StoreError::TimedOut))
             .map_err(|cause| self.error(object, cause))
@@ -188,7 +188,7 @@ impl Tier {
         TierError::new("read", self.store().ok(), &object.key(), cause)
     }
 
-    /// Returns the cached download of a part, or waits for a permit and starts it.
+    /// Returns the cached download of a section, or waits for a permit and starts it.
     async fn fetch(self: &Arc<Self>, part: Part) -> Result<Download, StoreError> {
         if let Some(download) = lock(&self.cache).get(part.cache_key()) {
             return Ok(download);

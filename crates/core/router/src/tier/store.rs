@@ -1,4 +1,4 @@
-//! The object store that a node is given, and the errors of its requests.
+//! The interface to the object store, and its errors.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,27 +1,28 @@
-//! How many copies there are, and who should vote in a group.
+//! The replication factor, and the desired voters of a Raft group.
 
 use std::collections::BTreeSet;
 
 use levada_types::NodeId;
 
-/// Copies of a partition. A cluster with fewer members has one on each.
+/// The number of replicas of a partition. A cluster with fewer members has one replica on each.
 pub const COPIES: usize = 3;
-/// Members that vote on the catalog: more would make each of its entries wait for more disks, and five survive
-/// the loss of two.
+/// Maximum number of voters in the catalog's group. Five tolerate the loss of two, and more would make each entry wait
+/// for more disks.
 pub const CATALOG_VOTERS_MAX: usize = 5;
 
-/// Who should vote in a group.
+/// The nodes that should be voters in a Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Vote {
     /// Every member.
     All,
-    /// The set that the partition's row in the catalog names.
+    /// The replica set in the partition's catalog row.
     Only {
         /// The nodes of the set that are members.
         nodes: BTreeSet<NodeId>,
-        /// The size of the set: more than `nodes` while it names a former member that was not replaced yet.
+        /// The size of the replica set. It exceeds the size of `nodes` while the set includes a former member that has
+        /// not been replaced yet.
         copies: usize,
     },
-    /// The partition has no row yet, and there are too many members for all to vote.
+    /// The partition has no catalog row yet, and there are too many members for all to vote.
     Unsaid,
 }

@@ -1,11 +1,11 @@
-//! Which member should lead a partition: pure functions, so that all nodes with the same catalog agree.
+//! Chooses each partition's preferred leader. The functions are pure, so all nodes with the same catalog agree.
 
 use std::collections::BTreeSet;
 
 use levada_types::{NodeId, PartitionId};
 
-/// The node that should lead: the one that an operator chose, else round-robin over the members. The partitions of a
-/// `passive` member, which should lead nothing, go round-robin to the rest; the leaders of all other partitions stay.
+/// The preferred leader: the node that an operator chose, else round-robin over the members. The partitions of an
+/// `ineligible` member are distributed round-robin over the rest; all other partitions retain their leaders.
 pub fn preferred_leader(
     members: &[NodeId],
     passive: &BTreeSet<NodeId>,
@@ -28,7 +28,7 @@ pub fn preferred_leader(
     active.get(turn / members.len() % active.len()).copied()
 }
 
-/// The same for a partition with a row in the catalog, which names its nodes and the one that should lead (`first`).
+/// Like [`preferred_leader`], for a partition whose catalog row lists its replica set and its default leader (`first`).
 pub fn leader_of_set(
     nodes: &[NodeId],
     first: NodeId,
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drained_nodes_turns_go_to_the_rest_and_nothing_else_moves() {
+    fn draining_a_node_moves_only_its_own_leaderships() {
         assert_eq!(leaders(&[]), [1, 2, 3, 1, 2, 3, 1, 2, 3, 1, 2, 3]);
         assert_eq!(leaders(&[2]), [1, 1, 3, 1, 3, 3, 1, 1, 3, 1, 3, 3]);
         assert_eq!(leaders(&[2, 3]), [1; 12]);
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_set_its_first_leads_unless_it_should_not() {
+    fn default_leader_of_set_is_used_unless_overridden_or_ineligible() {
         let nodes = [1, 2, 3].map(NodeId);
         let leader = |passive: &[u64], wish: Option<u64>| {
             let passive = passive.iter().copied().map(NodeId).collect();
@@ -82,12 +82,12 @@ mod tests {
         assert_eq!(leader(&[], None), Some(2));
         assert_eq!(leader(&[], Some(3)), Some(3));
         assert_eq!(leader(&[3], Some(3)), Some(2));
-        assert_eq!(leader(&[2], Some(9)), Some(3), "the rest take turns");
+        assert_eq!(leader(&[2], Some(9)), Some(3), "round-robin over the rest");
         assert_eq!(leader(&[1, 2, 3], None), Some(1));
     }
 
     #[test]
-    fn a_wish_counts_unless_its_node_is_drained_or_gone() {
+    fn requested_leader_is_ignored_if_drained_or_removed() {
         let members = [1, 2, 3].map(NodeId);
         let wish = |node, passive: &[u64]| {
             let passive = passive.iter().copied().map(NodeId).collect();

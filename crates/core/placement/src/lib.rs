@@ -1,7 +1,7 @@
-//! Where copies and leaders of partitions should be.
+//! Decides where the replicas and leaders of partitions should be.
 //!
-//! Functions of the catalog's rows and of what members report: no network, no clock, no task. The router asks who
-//! should lead and where a new queue goes; the cluster has the plan written down and carried out.
+//! These are pure functions of the catalog's rows and the members' reports, with no network, clock or tasks. The router
+//! uses them to choose leaders and the partitions of new queues; the cluster crate stores and executes the plan.
 
 mod copies;
 mod leaders;

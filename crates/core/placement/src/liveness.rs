@@ -12,7 +12,7 @@ use levada_types::NodeId;
 const DOWN_AFTER: Duration = Duration::from_secs(10);
 /// A dead member must respond for this long, or for the repair delay if that is shorter, before replicas move back.
 const PROBATION_MAX: Duration = Duration::from_secs(30);
-/// The most downtime that one round adds. A longer round means that the observer itself was suspended.
+/// The most downtime that one probe cycle adds. A longer cycle means that the observer itself was suspended.
 const ROUND_MAX: Duration = Duration::from_secs(4);
 
 /// The state of a member that is not healthy.
@@ -67,7 +67,7 @@ impl FailureDetector {
         &self.own
     }
 
-    /// Records a round of probes to `peers`, all other members, that finished `elapsed` after the previous round.
+    /// Records one cycle of probes to `peers` (all other members), which finished `elapsed` after the previous cycle.
     pub fn record_round(
         &mut self,
         peers: &BTreeSet<NodeId>,
@@ -128,7 +128,7 @@ impl FailureDetector {
         suspects.into_iter().filter_map(state).collect()
     }
 
-    /// Whether a majority failed to reach the member in its latest round.
+    /// Whether a majority failed to reach the member in their latest probes.
     pub fn is_unreachable(&self, node: NodeId) -> bool {
         self.majority_observes(|observer| downtime(observer, node).is_some())
     }

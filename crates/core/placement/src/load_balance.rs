@@ -1,8 +1,8 @@
-//! Balances leaders by load: two nodes exchange a busy partition for a quieter one, so that each still leads as many
-//! as before.
+//! Balances leaders by load: two nodes swap a busy partition for a quieter one, so that their leader counts do not
+//! change.
 //!
-//! An exchange is made only if one node was clearly busier than the rest for a whole minute and the exchange makes a
-//! clear difference, and none follows within five minutes. So leaders do not flap: no exchange undoes the one before.
+//! A swap happens only if one node was much busier than the rest for a whole minute, and the swap reduces its load
+//! significantly. A five-minute cooldown follows. Leadership therefore does not flap: no swap undoes the previous one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,37 +10,38 @@ use levada_types::{NodeId, PartitionId};
 
 use crate::replica_sets::Sets;
 
-/// A node whose partitions are written to less than this is never busy, in bytes a second.
+/// A node whose write load is below this many bytes per second never counts as busy.
 const BUSY_BYTES_MIN: u64 = 4 * 1024 * 1024;
-/// How many times the mean load a busy node has at least.
+/// A busy node's load exceeds the mean by this factor.
 const BUSY_TIMES_MEAN: u64 = 2;
-/// Calls of [`Watch::look`] in a row that must find the same node busy: a minute, at one call in ten seconds.
+/// Consecutive calls of [`LoadBalancer::check`] that must find the same node busy: one minute, at one call every ten
+/// seconds.
 const LOOKS_MIN: u32 = 6;
-/// Calls of [`Watch::look`] after an exchange that do nothing: five minutes.
+/// Calls of [`LoadBalancer::check`] that are skipped after a swap: five minutes.
 const LOOKS_AFTER: u32 = 30;
 
-/// Leaders, copies and load of the partitions.
+/// The leaders, replica sets and write load of the partitions.
 pub struct Work<'a> {
-    /// Who should lead each partition.
+    /// The default leader of each partition.
     pub leaders: &'a BTreeMap<PartitionId, NodeId>,
-    /// The nodes that have a copy of each partition.
+    /// The replica set of each partition.
     pub sets: &'a Sets,
-    /// What is written to each partition, in bytes a second.
+    /// The write load of each partition, in bytes per second.
     pub loads: &'a BTreeMap<PartitionId, u64>,
     /// Members that may lead.
     pub may_lead: &'a BTreeSet<NodeId>,
 }
 
-/// Two partitions that exchange their leaders.
+/// Two partitions that swap their leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exchange {
-    /// Of the overloaded node.
+    /// The partition that the overloaded node leads.
     pub busy: PartitionId,
-    /// Of the node that takes `busy`.
+    /// The partition of the node that will lead `busy`.
     pub quiet: PartitionId,
 }
 
-/// What the previous calls of [`Watch::look`] found.
+/// Detects a node that stays overloaded across calls of [`LoadBalancer::check`].
 #[derive(Debug, Default)]
 pub struct Watch {
     busiest: Option<NodeId>,
@@ -49,7 +50,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Checks the load once. Returns an exchange if one is due.
+    /// Checks the load once. Returns a swap if one is due.
     pub fn look(&mut self, work: &Work<'_>) -> Option<Exchange> {
         if self.pause > 0 {
             self.pause -= 1;
@@ -83,7 +84,7 @@ impl Work<'_> {
         led.map(|(partition, _)| self.load(*partition)).sum()
     }
 
-    /// The node that has clearly more to do than the rest.
+    /// The node with the highest load, if it counts as busy.
     fn busiest(&self) -> Option<NodeId> {
         let loads = self
             .may_lead
@@ -95,8 +96,8 @@ impl Work<'_> {
         (load >= BUSY_BYTES_MIN && load > BUSY_TIMES_MEAN * mean).then_some(node)
     }
 
-    /// The exchange after which the busier of its two nodes has the least load, if that is at least a quarter below
-    /// what `node` has now.
+    /// The swap that minimizes the higher load of its two nodes, if the result is at least a quarter below the current
+    /// load of `node`.
     fn exchange(&self, node: NodeId) -> Option<Exchange> {
         let before = self.load_of(node);
         let can_lead = |partition: PartitionId, node: NodeId| {
@@ -134,7 +135,7 @@ mod tests {
 
     const MIB: u64 = 1024 * 1024;
 
-    /// Six partitions on all of three nodes, led in turn.
+    /// Checks six partitions that are replicated on three nodes, with round-robin leaders.
     fn look(watch: &mut Watch, loads: [u64; 6], may_lead: &[u64]) -> Option<Exchange> {
         let nodes: BTreeSet<NodeId> = [1, 2, 3].map(NodeId).into();
         let partitions = || (1..=6).map(PartitionId);
@@ -150,9 +151,9 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_clearly_busier_for_long_gives_one_for_one() {
+    fn sustained_overload_swaps_leaders_then_cools_down() {
         let mut watch = Watch::default();
-        // Node 1 leads both busy ones, 1 and 4.
+        // Node 1 leads both busy partitions, 1 and 4.
         let busy = [9, 1, 0, 9, 1, 0];
         for _ in 1..LOOKS_MIN {
             assert_eq!(look(&mut watch, busy, &[1, 2, 3]), None);
@@ -164,25 +165,25 @@ mod tests {
         };
         assert_eq!(found, Some(expected));
         for _ in 0..LOOKS_AFTER + LOOKS_MIN - 1 {
-            assert_eq!(look(&mut watch, busy, &[1, 2, 3]), None, "and rests");
+            assert_eq!(look(&mut watch, busy, &[1, 2, 3]), None, "cooldown");
         }
         assert!(look(&mut watch, busy, &[1, 2, 3]).is_some());
     }
 
     #[test]
-    fn nothing_moves_for_little_for_a_moment_or_in_vain() {
+    fn no_swap_for_low_even_indivisible_or_brief_load() {
         let never = |loads: [u64; 6]| {
             let mut watch = Watch::default();
             (0..50).all(|_| look(&mut watch, loads, &[1, 2, 3]).is_none())
         };
-        assert!(never([0; 6]) && never([1, 0, 0, 1, 0, 0]), "little");
+        assert!(never([0; 6]) && never([1, 0, 0, 1, 0, 0]), "low load");
         assert!(
             never([9, 9, 9, 9, 9, 9]) && never([9, 6, 6, 9, 6, 6]),
-            "alike"
+            "even load"
         );
         assert!(
             never([18, 0, 0, 0, 0, 0]),
-            "one partition is as hot elsewhere"
+            "moving a single hot partition does not help"
         );
         let mut watch = Watch::default();
         for turn in 0..50 {
@@ -191,15 +192,18 @@ mod tests {
             } else {
                 [9, 0, 0, 9, 0, 0]
             };
-            assert_eq!(look(&mut watch, loads, &[1, 2, 3]), None, "a moment");
+            assert_eq!(look(&mut watch, loads, &[1, 2, 3]), None, "brief load");
         }
     }
 
     #[test]
-    fn a_node_that_should_lead_nothing_gets_nothing() {
+    fn ineligible_node_never_receives_a_swapped_partition() {
         let mut watch = Watch::default();
         let found = (0..LOOKS_MIN).find_map(|_| look(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 2]));
-        assert_eq!(found, None, "twice the mean is not reached by two");
+        assert_eq!(
+            found, None,
+            "neither of two nodes can exceed twice the mean"
+        );
         let found = (0..60).find_map(|_| look(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 3, 4]));
         assert_eq!(found.map(|e| e.quiet), Some(PartitionId(3)));
     }

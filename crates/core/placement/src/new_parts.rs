@@ -1,4 +1,4 @@
-//! Which partitions a new queue or topic should use.
+//! Chooses the partitions of a new queue or topic.
 
 use std::collections::BTreeSet;
 
@@ -9,16 +9,16 @@ use levada_types::NodeId;
 pub struct OpenPartition {
     /// The partition's number.
     pub partition: u32,
-    /// Who should lead it.
+    /// Its preferred leader.
     pub leader: Option<NodeId>,
-    /// How much it is written to.
+    /// Its write load.
     pub bytes_per_s: u64,
-    /// How many queues have a part in it.
+    /// The number of queues that use it.
     pub queues: usize,
 }
 
-/// A partition with less load than this counts as idle, in bytes a second. Above it only powers of two are told apart,
-/// so that small differences don't matter.
+/// A partition with fewer bytes per second than this counts as idle. Higher loads are rounded to powers of two, so that
+/// small differences do not matter.
 const LOAD_BYTES_MIN: u64 = 64 * 1024;
 
 impl OpenPartition {
@@ -29,8 +29,8 @@ impl OpenPartition {
     }
 }
 
-/// The partitions of a new queue: led by different nodes, with the least load, used by the fewest queues. Among equal
-/// ones it takes the next after the position that the queue's name hashes to.
+/// Chooses the partitions of a new queue, preferring distinct leaders, then the lowest load, then the fewest queues.
+/// Ties are broken by the distance from the position that the queue's name hashes to.
 pub fn choose_parts(partitions: &[OpenPartition], parts: usize, name: &str) -> Vec<u32> {
     let hash = name.bytes().fold(0usize, |h, b| {
         h.wrapping_mul(31).wrapping_add(usize::from(b))
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_queue_goes_where_there_is_least_to_do() {
+    fn new_queue_prefers_distinct_leaders_then_low_load_then_few_queues() {
         let fresh = open(&[
             (1, 0, 0),
             (2, 0, 0),
@@ -90,9 +90,9 @@ mod tests {
         assert_ne!(
             chosen,
             choose_parts(&fresh, 3, "invoices"),
-            "by their names"
+            "the choice depends on the name"
         );
-        // One that is busy, one that others use, and a leader that has a part already.
+        // A busy partition, partitions that other queues use, and several partitions with the same leader.
         let used = open(&[
             (1, 9_000_000, 0),
             (1, 0, 1),
@@ -102,10 +102,14 @@ mod tests {
         ]);
         let mut chosen = choose_parts(&used, 2, "orders");
         assert_eq!(chosen[0], 5);
-        assert!([3, 4].contains(&chosen[1]), "another leader comes first");
+        assert!([3, 4].contains(&chosen[1]), "distinct leaders come first");
         chosen = choose_parts(&used, 9, "orders");
-        assert_eq!((chosen.len(), chosen[4]), (5, 1), "what is busy comes last");
-        // A little more or less makes no difference.
+        assert_eq!(
+            (chosen.len(), chosen[4]),
+            (5, 1),
+            "the busy partition is last"
+        );
+        // A small difference in load is ignored.
         let alike = open(&[(1, 70_000, 3), (2, 120_000, 2)]);
         assert_eq!(choose_parts(&alike, 1, "orders"), [2]);
         assert!(choose_parts(&[], 3, "orders").is_empty());

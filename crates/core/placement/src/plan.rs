@@ -1,8 +1,8 @@
-//! Where copies should be as members join and leave, and the catalog's rows that move them there.
+//! Plans replica placement as members join and leave, and computes the catalog rows that move replicas there.
 //!
 //! The plan is a function of the current rows. New rows are written for a few moves at a time, each to a different
-//! node, and for the next ones when those are done. So the copying under way is bounded for the whole cluster, and the
-//! catalog's next leader continues from the rows.
+//! node, and the next moves start when those have finished. This bounds the replication traffic of the whole cluster,
+//! and lets a new catalog leader continue from the rows.
 
 mod repair;
 
@@ -17,11 +17,11 @@ use crate::Liveness;
 use crate::copies::{CATALOG_VOTERS_MAX, COPIES};
 use crate::replica_sets::{Candidate, Sets, plan, plan_leaders};
 
-/// Partitions that get new copies at one time in the whole cluster, no two of them on the same node.
+/// Maximum number of concurrent replica moves in the cluster. No two of them have the same destination.
 const MOVES_AT_ONCE: usize = 2;
 
-/// The versions of the rows that a plan was made from. The catalog accepts the plan's rows only while these are
-/// current: a row written later could name a node that has left meanwhile.
+/// The catalog versions that a plan was computed from. The catalog accepts the plan's rows only while these are
+/// current, because a stale row could name a node that has left.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RowVersions {
     /// The version of the members.
@@ -47,21 +47,21 @@ impl RowVersions {
     }
 }
 
-/// Who votes in a partition's group, as its leader reports.
+/// The voters of a partition's Raft group, as reported by its leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
-    /// Members that vote.
+    /// The current voters.
     pub voters: BTreeSet<NodeId>,
-    /// Whether no change of them is under way.
+    /// Whether no membership change is in progress.
     pub settled: bool,
 }
 
-/// What the members report of themselves and of the groups that they lead.
+/// The state that the members report about themselves and the groups that they lead.
 #[derive(Clone, Debug, Default)]
 pub struct Reported {
-    /// Votes in the partitions whose leader answered.
+    /// The voters of each partition whose leader responded.
     pub votes: BTreeMap<PartitionId, Votes>,
-    /// Members that answered.
+    /// The members that responded.
     pub up: BTreeSet<NodeId>,
     /// Each member's free space above the reserve, if known.
     pub usable_bytes: BTreeMap<NodeId, u64>,
@@ -69,18 +69,18 @@ pub struct Reported {
     pub stored_bytes: BTreeMap<PartitionId, u64>,
 }
 
-/// Where copies are by the catalog, and where they should be.
+/// The current replica placement in the catalog, and the inputs for computing the desired placement.
 #[derive(Clone)]
 pub struct Plan {
-    /// The versions of the rows that the plan was made from.
+    /// The catalog versions that the plan was computed from.
     pub versions: RowVersions,
     /// All members. A row may name no other node.
     members: BTreeSet<NodeId>,
-    /// The members that may have copies.
+    /// The members that may have replicas.
     candidates: BTreeMap<NodeId, Candidate>,
-    /// Every partition that should have a row, with it if there is one.
+    /// Every partition that should have a placement row, and the row if it exists.
     rows: BTreeMap<PartitionId, Option<PartitionRow>>,
-    /// Who should lead the partitions that have no row.
+    /// The default leaders of the partitions that have no row.
     default_leaders: BTreeMap<PartitionId, NodeId>,
     /// The members that the failure detector does not consider healthy.
     unhealthy: BTreeMap<NodeId, Liveness>,
@@ -89,8 +89,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// `None` while no rows are needed because every member has a copy of everything, and while a node is being
-    /// replaced.
+    /// Returns `None` if no rows are needed because every member has a replica of every partition, or while a node is
+    /// being replaced.
     pub fn of(catalog: &Catalog, partitions: &[PartitionId]) -> Option<Self> {
         let addresses: BTreeSet<&str> =
             catalog.members().map(|m| m.peer_address.as_str()).collect();
@@ -127,7 +127,7 @@ impl Plan {
         })
     }
 
-    /// Adds who should lead the partitions that have no row.
+    /// Sets the default leaders of the partitions that have no row.
     pub fn with_leaders(mut self, leader: impl Fn(PartitionId) -> Option<NodeId>) -> Self {
         let missing = self.rows.iter().filter(|(_, row)| row.is_none());
         self.default_leaders = missing
@@ -141,7 +141,7 @@ impl Plan {
         self.rows.values().any(Option::is_none)
     }
 
-    /// What is left to do, in words.
+    /// Describes the remaining work, if there is any.
     pub fn unfinished(&self) -> Option<String> {
         if let Some((partition, _)) = self.rows.iter().find(|(_, row)| row.is_none()) {
             return Some(format!(
@@ -188,7 +188,7 @@ impl Plan {
         planned
     }
 
-    /// The rows to write next; none if the plan is carried out, or while moves that are under way have to end first.
+    /// The rows to write next; empty if the plan is complete, or if moves in progress must finish first.
     pub fn next_rows(&self, report: &Reported) -> Vec<PartitionRow> {
         let sets = if self.lacks_rows() {
             match self.first_sets(report) {
@@ -220,9 +220,9 @@ impl Plan {
             .collect()
     }
 
-    /// Sets for the partitions that have no row: the nodes that have a copy now, or some of them. Copies don't move,
-    /// but a copy that was lost with a replaced node is made anew on another. `None` until all their leaders have
-    /// answered.
+    /// Computes replica sets for the partitions that have no row, from the nodes that currently have a replica. No
+    /// replica moves, but one that was lost with a replaced node is assigned to another node. Returns `None` until the
+    /// leaders of all these partitions have responded.
     fn first_sets(&self, report: &Reported) -> Option<Sets> {
         let mut now = self.sets();
         let mut lost = BTreeSet::new();
@@ -274,7 +274,7 @@ impl Plan {
             let added: Vec<NodeId> = added.filter(|node| self.members.contains(node)).collect();
             moving += usize::from(!added.is_empty());
             destinations.extend(added);
-            // A group never gets to a set that names a former member, so such a row is replaced without waiting for it.
+            // A group can never reach a set that includes a former member, so such a row is replaced without waiting.
             let is_there = found.voters == set || !set.is_subset(&self.members);
             if found.settled && is_there && row.begun {
                 ready.insert(partition);
@@ -301,7 +301,7 @@ impl Plan {
     }
 }
 
-/// The nodes that a row names.
+/// The replica set in a placement row.
 pub fn set_of(row: &PartitionRow) -> BTreeSet<NodeId> {
     row.nodes.iter().copied().map(NodeId).collect()
 }
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_rows_say_what_is_and_then_a_few_move_at_a_time() {
+    fn initial_rows_match_current_voters_and_later_moves_are_limited() {
         let old: &[u64] = &[1, 2, 3];
         let first = plan_of(4, &[None; 8]).next_rows(&report(4, &[old; 8]));
         assert_eq!(first.len(), 8);
@@ -380,13 +380,13 @@ mod tests {
         assert_eq!(
             moved.len(),
             1,
-            "the newcomer gets one copy at a time: {next:?}"
+            "the new member gets one replica at a time: {next:?}"
         );
         assert!(moved[0].nodes.contains(&4));
     }
 
     #[test]
-    fn who_was_replaced_gets_no_row_and_a_member_takes_its_place() {
+    fn initial_rows_substitute_a_member_for_a_replaced_node() {
         let gone: &[u64] = &[1, 2, 9];
         let first = plan_of(4, &[None; 4]).next_rows(&report(4, &[gone; 4]));
         assert_eq!(first.len(), 4);
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_names_who_has_left_is_written_anew() {
+    fn row_with_a_former_member_is_rewritten() {
         let (late, all): (&[u64], &[u64]) = (&[1, 2, 9], &[1, 2, 3]);
         let mut rows = [Some(all); 5];
         rows[..3].fill(Some(late));
@@ -412,12 +412,12 @@ mod tests {
         assert_eq!(
             mended.count(),
             1,
-            "a node gets one copy at a time: {next:?}"
+            "a node gets one replica at a time: {next:?}"
         );
     }
 
     #[test]
-    fn nothing_more_moves_to_a_node_that_is_getting_a_copy_or_is_down() {
+    fn no_move_targets_a_node_that_is_down_or_already_receiving_a_replica() {
         let old: &[u64] = &[1, 2, 3];
         let mut rows = [Some(old); 8];
         rows[0] = Some(&[1, 2, 4]);
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_shrinks_does_so_at_once() {
+    fn shrinking_replica_sets_is_not_limited_by_concurrent_moves() {
         let all: &[u64] = &[1, 2, 3, 4, 5];
         let first = plan_of(5, &[None; 8]).next_rows(&report(5, &[all; 8]));
         assert!(first.iter().all(|row| row.nodes.len() == 3));
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_made_before_it_counts() {
+    fn new_partition_is_marked_started_only_after_its_group_exists() {
         let set: &[u64] = &[1, 2, 3];
         let mut plan = plan_of(3, &[Some(set)]);
         if let Some(Some(row)) = plan.rows.get_mut(&PartitionId(1)) {

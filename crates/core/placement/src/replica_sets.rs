@@ -1,27 +1,26 @@
-//! Which members should have a copy of which partition, and which of them should lead it: pure functions, so that
-//! they can be tested with thousands of clusters.
+//! Assigns replicas and leaders to members. The functions are pure, so they can be tested with thousands of clusters.
 //!
-//! In order of priority: each partition has as many copies as it can; they are in as many zones as they can; no node
-//! has more copies than it must; and as few copies move as that allows, which is why a plan starts from the current
-//! sets. A node that is alone in its zone has more copies than the rest, as its zone has no other.
+//! The goals, in order of priority: each partition has as many replicas as possible; they span as many zones as
+//! possible; replica counts are balanced across nodes; and as few replicas as possible move, which is why a plan starts
+//! from the current sets. The only node of a zone may therefore have more replicas than the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use levada_types::{NodeId, PartitionId};
 
-/// The nodes that have a copy, by partition.
+/// The nodes that have a replica, by partition.
 pub type Sets = BTreeMap<PartitionId, BTreeSet<NodeId>>;
 
-/// A member that may have copies: any that is not being removed from the cluster.
+/// A member that may have replicas: any member that is not being removed from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Nodes of one zone fail together.
+    /// The failure domain: nodes in one zone may fail together.
     pub zone: String,
-    /// Whether it may get more copies. A drained node gets one only if no other can take it.
+    /// Whether the node accepts more replicas. A drained node gets one only if no other node can take it.
     pub takes: bool,
 }
 
-/// The sets that there should be, with as few moves from the current ones as possible.
+/// Computes the desired replica sets, with as few moves from the current ones as possible.
 pub fn plan(candidates: &BTreeMap<NodeId, Candidate>, current: &Sets, copies: usize) -> Sets {
     let mut sets = current.clone();
     let mut counts: BTreeMap<NodeId, usize> = candidates.keys().map(|n| (*n, 0)).collect();
@@ -69,8 +68,8 @@ pub fn plan(candidates: &BTreeMap<NodeId, Candidate>, current: &Sets, copies: us
     sets
 }
 
-/// Who should lead each partition: a node of its set that is in `may_lead`, if there is one. Leaders are spread evenly,
-/// and as few change as that allows.
+/// Chooses each partition's leader: a node of its replica set that is in `may_lead`, if there is one. Leaders are
+/// balanced across nodes with as few changes as possible.
 pub fn plan_leaders(
     sets: &Sets,
     current: &BTreeMap<PartitionId, NodeId>,
@@ -80,7 +79,7 @@ pub fn plan_leaders(
     let allowed = |partition: &PartitionId, node: &NodeId| {
         may_lead.contains(node) && sets.get(partition).is_some_and(|set| set.contains(node))
     };
-    // As sets of one node each, so that `even_out_with` can spread them.
+    // Represented as one-node sets, so that `even_out_with` can balance them.
     let mut leaders: Sets = BTreeMap::new();
     for partition in sets.keys() {
         let kept = current.get(partition).filter(|n| allowed(partition, n));
@@ -120,7 +119,7 @@ fn takers(candidates: &BTreeMap<NodeId, Candidate>) -> impl Iterator<Item = Node
         .map(|(node, _)| *node)
 }
 
-/// How much a set's copies share zones: the sum of the squares of how many each zone has.
+/// How concentrated a replica set is in few zones: the sum of the squared replica counts per zone.
 pub(crate) fn crowding(candidates: &BTreeMap<NodeId, Candidate>, set: &BTreeSet<NodeId>) -> usize {
     let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
     for candidate in set.iter().filter_map(|node| candidates.get(node)) {
@@ -136,7 +135,7 @@ pub(crate) fn swap(set: &BTreeSet<NodeId>, from: NodeId, to: NodeId) -> BTreeSet
     swapped
 }
 
-/// Moves copies to other zones, as long as that spreads them further.
+/// Moves replicas to other zones for as long as that reduces their crowding.
 fn spread(
     candidates: &BTreeMap<NodeId, Candidate>,
     set: &mut BTreeSet<NodeId>,
@@ -172,14 +171,14 @@ fn even_out(
     even_out_with(sets, nodes, |_, set, from, to| may(set, from, to));
 }
 
-/// Moves copies from nodes that have more to nodes that have fewer, directly or by a chain of moves over other nodes,
-/// as long as two nodes differ by more than one. `may` says whether a set may have one node in the place of another.
+/// Moves replicas from nodes with more to nodes with fewer, directly or through a chain of moves, until no two nodes
+/// differ by more than one. `is_allowed` returns whether a set may replace one node with another.
 fn even_out_with(
     sets: &mut Sets,
     nodes: &[NodeId],
     may: impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
 ) {
-    // Each round makes the counts of two nodes more equal, so the loop ends long before this.
+    // Each iteration narrows the gap between two nodes, so the loop ends long before this limit.
     let rounds_max = sets.len() * nodes.len() * 4;
     for _ in 0..rounds_max {
         if !even_out_once(sets, nodes, &may) {
@@ -217,8 +216,7 @@ fn even_out_once(
             let Some(path) = shortest_path(&edges, *from, *to) else {
                 continue;
             };
-            // If two moves are of one partition, the second was found for a set that the first changes: the path is
-            // skipped.
+            // Skip a path that moves one partition twice, because the first move would invalidate the second.
             let moved: BTreeSet<PartitionId> = path.iter().map(|(p, ..)| *p).collect();
             if moved.len() != path.len() {
                 continue;
@@ -234,7 +232,7 @@ fn even_out_once(
     false
 }
 
-/// For a pair of nodes, a partition that can move its copy from the first to the second.
+/// For each pair of nodes, a partition whose replica can move from the first to the second.
 type Edges = BTreeMap<NodeId, BTreeMap<NodeId, PartitionId>>;
 
 fn shortest_path(
@@ -337,24 +335,24 @@ mod tests {
                 "{partition}: {set:?} of {members:?}"
             );
         }
-        // The nodes of one zone share its copies evenly, however many those are.
+        // The replicas in each zone are balanced across its nodes.
         let zones: BTreeSet<&String> = members.values().map(|m| &m.zone).collect();
         for zone in zones {
             let nodes = members.iter().filter(|(_, m)| m.zone == *zone);
             let counts = counts(sets, nodes.map(|(node, _)| *node));
             assert!(is_even(&counts), "{zone}: {counts:?}");
         }
-        assert_eq!(plan(members, sets, 3), *sets, "what is done is done");
+        assert_eq!(plan(members, sets, 3), *sets, "planning is idempotent");
     }
 
     #[test]
-    fn a_drained_node_takes_a_copy_that_no_other_can() {
+    fn drained_node_gets_a_replica_if_no_other_node_can() {
         let mut members = members(&[1, 1, 1, 1]);
         let drained = NodeId(4);
         members.get_mut(&drained).unwrap().takes = false;
         let now = Sets::from([(PartitionId(1), [1, 2, 3].map(NodeId).into())]);
         assert_eq!(plan(&members, &now, 3), now);
-        // Node 1 is taken out.
+        // Node 1 is removed.
         members.remove(&NodeId(1));
         let then = plan(&members, &now, 3);
         assert_eq!(then[&PartitionId(1)], [2, 3, 4].map(NodeId).into());
@@ -364,7 +362,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
         #[test]
-        fn copies_are_as_many_as_far_apart_and_as_even_as_can_be(
+        fn plan_maximizes_replica_count_zone_spread_and_balance(
             zones in vec(0u8..4, 1..10), partitions in 1u32..40, left in 0usize..10, came in 0u8..4,
         ) {
             let mut members = members(&zones);
@@ -383,7 +381,7 @@ mod tests {
         }
 
         #[test]
-        fn without_zones_no_node_has_more_than_another_and_nothing_moves_for_nothing(
+        fn single_zone_plan_is_balanced_and_minimizes_moves(
             count in 3usize..10, partitions in 1u32..60, left in 0usize..10,
         ) {
             let mut members = members(&vec![0; count]);
@@ -393,20 +391,20 @@ mod tests {
             let joined = plan(&members, &before, 3);
             prop_assert!(is_even(&counts(&joined, members.keys().copied())));
             let newcomers = counts(&joined, std::iter::once(NodeId(99)))[0];
-            prop_assert_eq!(moved(&before, &joined), newcomers, "only what the newcomer gets");
+            prop_assert_eq!(moved(&before, &joined), newcomers, "replicas move only to the new member");
             let gone = NodeId(left as u64 % count as u64 + 1);
             members.remove(&gone);
             let lost = counts(&joined, std::iter::once(gone))[0];
             let after = plan(&members, &joined, 3);
             prop_assert!(is_even(&counts(&after, members.keys().copied())));
             if members.len() > 3 {
-                // The copies of the removed node move, and rarely a few more to make the rest even.
+                // The removed node's replicas move, and occasionally a few more to rebalance the rest.
                 prop_assert!(moved(&joined, &after) <= lost + count, "{} of {}", moved(&joined, &after), lost);
             }
         }
 
         #[test]
-        fn equal_zones_share_evenly(zones in 3u8..5, each in 1usize..4, partitions in 1u32..50) {
+        fn equally_sized_zones_give_balanced_replica_counts(zones in 3u8..5, each in 1usize..4, partitions in 1u32..50) {
             let labels: Vec<u8> = (0..zones).flat_map(|zone| vec![zone; each]).collect();
             let members = members(&labels);
             let sets = plan(&members, &empty(partitions), 3);
@@ -415,7 +413,7 @@ mod tests {
         }
 
         #[test]
-        fn leaders_are_of_their_sets_even_and_stay_where_they_can(
+        fn leaders_are_in_their_replica_sets_balanced_and_stable(
             count in 3usize..9, partitions in 1u32..60,
         ) {
             let mut members = members(&vec![0; count]);
@@ -440,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drained_node_keeps_its_copies_and_gets_no_more_while_others_can() {
+    fn drained_node_retains_its_replicas_and_gets_new_ones_only_as_last_resort() {
         let mut members = members(&[0; 5]);
         let before = plan(&members, &empty(15), 3);
         if let Some(drained) = members.get_mut(&NodeId(5)) {
@@ -451,7 +449,7 @@ mod tests {
         let after = plan(&members, &before, 3);
         let had = counts(&before, std::iter::once(NodeId(5)));
         assert_eq!(counts(&after, std::iter::once(NodeId(5))), had);
-        // Three nodes are left, so each must have a copy of everything.
+        // Three nodes are left, so each must have a replica of every partition.
         members.remove(&NodeId(2));
         let last = plan(&members, &after, 3);
         assert_eq!(
@@ -461,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn five_copies_become_three_and_nothing_moves() {
+    fn shrinking_from_five_replicas_to_three_moves_nothing() {
         let members = members(&[0, 1, 2, 0, 1]);
         let all: BTreeSet<NodeId> = members.keys().copied().collect();
         let before: Sets = (1..=24).map(|p| (PartitionId(p), all.clone())).collect();

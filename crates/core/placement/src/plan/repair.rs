@@ -1,4 +1,4 @@
-//! The part of a plan that replaces the replicas of dead members (ADR 62).
+//! Plans the replacement of dead members' replicas (ADR 62).
 //!
 //! A repair swaps one member of a replica set for another. It never shrinks a set, and precedes all other moves.
 
@@ -212,7 +212,7 @@ mod tests {
         report.up.remove(&NodeId(node));
     }
 
-    /// Applies the plan, completing each move at once. Returns the number of moves.
+    /// Applies the plan, completing each move immediately. Returns the number of moves.
     fn converge(plan: &mut Plan, report: &mut Reported) -> usize {
         let mut moves = 0;
         for _ in 0..500 {
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_target_must_have_space_for_the_partition() {
+    fn repair_target_must_have_space_for_the_partition() {
         let (plan, mut report) = cluster(5, &[1, 2, 3], &[1, 2, 3]);
         report.stored_bytes.insert(P1, 10 << 30);
         report.usable_bytes.insert(NodeId(4), 10 << 30);

@@ -13,16 +13,16 @@ use crate::StartError;
 use crate::bootstrap::{Bootstrap, identify};
 use crate::stored_membership::Membership;
 
-/// How long a node whose configured address differs tries to reach itself at the stored one.
+/// How long a node whose configured address has changed tries to reach itself at the stored address.
 const SELF_DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 const SELF_DIAL_INTERVAL: Duration = Duration::from_millis(100);
 
 const COPY_ADVICE: &str = "To run a copy as a separate cluster, use `levada recover`; see docs/operations/moving-and-copying.md";
 
 impl Bootstrap {
-    /// Fails unless this process is the member that its directory belongs to. A configured address that differs from the
-    /// stored one is accepted if the stored one still leads here. The only member of a cluster can change its address freely.
-    /// `anonymous` is a pool without this node's identity. Returns the membership to use.
+    /// Fails unless this process is the member that owns the data directory. A configured address that differs from the
+    /// stored one is accepted if the stored one still reaches this process. The only member of a cluster can change its
+    /// address freely. `anonymous` is a connection pool without this node's identity. Returns the membership to use.
     #[boxed]
     pub async fn check_address(
         &self,
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_can_be_repeated() {
+    fn repeating_an_address_change_is_idempotent() {
         let mut membership = members();
         for _ in 0..2 {
             assert_eq!(change(&mut membership, "a=x b=b c=z").as_deref(), Ok("xbz"));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ambiguous_change_is_rejected() {
+    fn invalid_or_ambiguous_address_change_is_rejected() {
         for (changes, error) in [
             ("d=x", "no member has the address d"),
             ("d=a", "no member has the address d"),

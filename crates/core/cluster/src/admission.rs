@@ -1,4 +1,4 @@
-//! Lets a node with an empty directory into the cluster.
+//! Admits a node with an empty data directory to the cluster.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use prost::Message as _;
 
 use crate::bootstrap::{Bootstrap, members_to};
 
-/// Answers a node that asks to be let in. There is no router while this member is starting.
+/// Handles a join request. `router` is `None` while this member is starting.
 ///
 /// # Errors
-/// When the question cannot be read.
+/// Fails if the request cannot be decoded.
 pub async fn answer_join(
     bootstrap: &Bootstrap,
     router: Option<&Router>,
@@ -29,14 +29,14 @@ pub async fn answer_join(
     Ok(reply.encode_to_vec().into())
 }
 
-/// Takes a node with an empty directory in, in place of the member that had its address, or as the member that an
-/// operator expects there.
+/// Admits a node with an empty data directory, either as the replacement of the member that had its address, or as the
+/// new member that an operator has announced there.
 async fn admit(
     bootstrap: &Bootstrap,
     router: &Router,
     request: proto::JoinRequest,
 ) -> proto::JoinReply {
-    // The new node must really answer at the address: then no other node can be the old member.
+    // Verify that the new node responds at the address, which proves that the old member no longer does.
     match bootstrap.hello(&request.address).await {
         Some(hello) if hello.node == request.node && hello.cluster == 0 => {}
         Some(hello) if hello.node == request.node => {
@@ -106,7 +106,7 @@ async fn admit(
     }
 }
 
-/// Whether an operator has said that a new member will start at this address.
+/// Whether an operator has announced a new member at this address.
 fn is_expected(router: &Router, address: &str) -> bool {
     router.catalog().read(|catalog| {
         catalog.members_change().is_some_and(|change| {

@@ -1,12 +1,12 @@
 //! How a node becomes a member of a cluster, exactly once.
 //!
-//! - No other nodes are configured: it makes a cluster of itself.
-//! - All configured nodes are empty: the first of them by address founds the cluster, stores that, and adopts the
-//!   others. It does so only when every one of them has answered that it is empty, so that a founder whose directory
-//!   was emptied never makes a second cluster.
-//! - Some node belongs to a cluster already: this one, whose directory is empty, joins under its own new id, in the
-//!   place of the member that had its address, or at an address where an operator expects a new member. It never acts
-//!   as the member that it replaces.
+//! - If no other nodes are configured, the node creates a single-node cluster.
+//! - If all configured nodes are empty, the one with the lowest address (the founder) creates the cluster, stores it,
+//!   and adopts the others. It does so only after all of them have confirmed that they are empty, so that a founder
+//!   whose directory was wiped never creates a second cluster.
+//! - If some node already belongs to a cluster, this empty node joins under a new ID, either as the replacement of the
+//!   member that had its address, or at an address where an operator expects a new member. It never assumes the
+//!   identity of the member that it replaces.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -24,12 +24,12 @@ use tokio::sync::Notify;
 
 use crate::stored_membership::Membership;
 
-/// Time-out of one request.
+/// Timeout of one request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between two rounds of requests: there is no other way to learn that a process has started to listen.
+/// Delay between attempts. Polling is the only way to learn that another process has started to listen.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 
-/// The node's membership as its directory has it.
+/// Creates or joins a cluster, and owns the membership that is stored in the data directory.
 pub struct Bootstrap {
     node: NodeId,
     /// Distinguishes this process from others with the same node ID.
@@ -38,13 +38,13 @@ pub struct Bootstrap {
     peers: Peers,
     dir: Mutex<DataDir>,
     adopted: Notify,
-    /// The last warning that another node answers at a member's address, so that it is logged once.
+    /// The last warning that another node responds at a member's address, so that it is logged only once.
     mismatch: Mutex<String>,
     identity: Arc<std::sync::atomic::AtomicU64>,
 }
 
 impl Bootstrap {
-    /// For the node that its peers reach at `address`. `identity` is the cluster that its links report.
+    /// `address` is this node's peer address. `identity` is the cluster ID that its connections report.
     pub fn new(
         address: String,
         peers: Peers,
@@ -72,7 +72,7 @@ impl Bootstrap {
         self.dir.lock().unwrap_or_else(|e| e.into_inner())
     }
 
-    /// The cluster's number and the stored membership, if this node belongs to a cluster.
+    /// The cluster ID and the stored membership, if this node belongs to a cluster.
     pub fn membership(&self) -> Result<Option<(u64, Membership)>, String> {
         let dir = self.dir();
         Membership::of(dir.node()).map_err(|e| format!("{}: {e}", dir.path().display()))
@@ -98,7 +98,7 @@ impl Bootstrap {
         Ok(membership)
     }
 
-    /// Waits until this node belongs to a cluster. Founds one or joins one if that is its part.
+    /// Waits until this node belongs to a cluster, creating or joining one if necessary.
     #[boxed]
     pub async fn belong(
         &self,
@@ -203,7 +203,7 @@ impl Bootstrap {
 
     pub(crate) async fn hello(&self, address: &str) -> Option<proto::HelloReply> {
         let reply = identify(&self.peers.get(address)).await?;
-        // A host name may still resolve to an old address, where another node is by now.
+        // A host name may still resolve to an old IP address that another node now uses.
         if reply.address.is_empty() || reply.address == address {
             return Some(reply);
         }
@@ -221,7 +221,8 @@ impl Bootstrap {
         None
     }
 
-    /// Asks the member at `address` to be let in. `refusal` is the last refusal, so that it is logged once.
+    /// Sends a join request to the member at `address`. `last_error` is the previous rejection, so that it is logged
+    /// only once.
     async fn join(&self, address: &str, refusal: &mut String) -> Result<(), String> {
         let join = proto::JoinRequest {
             node: self.node.0,
@@ -270,7 +271,7 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// At the founder: names the other first members as members, until each has answered.
+    /// On the founder: sends an adopt request to the other initial members, and retries until each has responded.
     pub(crate) async fn adopt_others(&self, cluster: u64, membership: &Membership) {
         let request = proto::AdoptRequest {
             cluster,
@@ -298,10 +299,10 @@ impl Bootstrap {
         futures::future::join_all(told).await;
     }
 
-    /// Answers who this node is.
+    /// Responds with this node's identity and membership.
     ///
     /// # Errors
-    /// When the directory cannot be read.
+    /// Fails if the stored membership cannot be read.
     pub fn answer_hello(&self) -> Result<Bytes, RemoteError> {
         let known = self.membership().map_err(malformed)?;
         let (cluster, membership) = known.unwrap_or_default();
@@ -318,10 +319,10 @@ impl Bootstrap {
         Ok(reply.encode_to_vec().into())
     }
 
-    /// Answers the founder, which names this node as a member.
+    /// Handles the founder's request to make this node a member.
     ///
     /// # Errors
-    /// When the request cannot be read, or the membership not be stored.
+    /// Fails if the request cannot be decoded or the membership cannot be stored.
     pub fn answer_adopt(&self, body: Bytes) -> Result<Bytes, RemoteError> {
         let request = proto::AdoptRequest::decode(body).map_err(malformed)?;
         let reply = self.adopt(request).map_err(malformed)?;
@@ -358,7 +359,7 @@ impl Bootstrap {
     }
 }
 
-/// Asks a process who it is. No version reads the request's body.
+/// Requests a process's identity. No version reads the request's body.
 pub(crate) async fn identify(peer: &Peer) -> Option<proto::HelloReply> {
     let reply = peer.call(Class::Request, method::HELLO, 0, Bytes::new(), ASK_TIMEOUT);
     proto::HelloReply::decode(reply.await.ok()?).ok()
@@ -367,18 +368,18 @@ pub(crate) async fn identify(peer: &Peer) -> Option<proto::HelloReply> {
 enum Survey {
     /// This node was adopted meanwhile.
     Belongs,
-    /// A node of a cluster has this one among its members.
+    /// A member of a cluster lists this node as a member.
     Named(proto::HelloReply),
     /// The node at this address belongs to a cluster.
     Cluster(String),
-    /// Every configured node answered, and none belongs to a cluster. Includes the newest format that all support.
+    /// Every configured node responded, and none belongs to a cluster. Includes the newest format that all support.
     AllEmpty(BTreeMap<u64, String>, Option<u32>),
-    /// Some node did not answer.
+    /// Some node did not respond.
     Incomplete,
 }
 
-/// The member at an address, if there is only one. If there are two, the newer one asked to be let in, and the member
-/// that lets it in has not removed the old one yet: the newer one has to ask again.
+/// The member at an address, if there is exactly one. Two members share an address while a replacement has been added
+/// but the old member has not been removed yet. The replacement must then repeat its join request.
 fn only_member_at(members: &[proto::Member], address: &str) -> Option<u64> {
     let mut here = members.iter().filter(|member| member.address == address);
     let first = here.next()?.node;
@@ -400,7 +401,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_whose_place_is_not_free_yet_has_not_joined() {
+    fn replacement_has_not_joined_until_old_member_is_removed() {
         let member = |node, address: &str| proto::Member {
             node,
             address: address.into(),

@@ -17,13 +17,13 @@ use crate::Cluster;
 use crate::health::Health;
 use crate::isolation::CONFIRMATION_DELAY;
 
-/// Interval between two rounds of samples.
+/// Interval between two sampling cycles.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest interval, used while this node has no verified time.
 const INTERVAL_MIN: Duration = Duration::from_millis(25);
 /// Timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A round is abandoned if the local wall clock jumps by more during it.
+/// A cycle is abandoned if the local wall clock jumps by more than this during it.
 const JUMP_MAX: Duration = Duration::from_secs(1);
 
 /// Runs as long as the node.
@@ -42,13 +42,13 @@ pub async fn compare_clocks(cluster: Cluster) {
             _ => {}
         }
         tokio::time::sleep(INTERVAL_MIN).await;
-        // A new verdict is checked at once: the samples may predate a jump of all clocks.
+        // A new verdict is rechecked immediately: the samples may predate a jump of all clocks.
         if clock.verified().is_some() && clock.is_skewed() == was_skewed {
             let interval = match state.health.is_undecided() {
                 true => CONFIRMATION_DELAY,
                 false => INTERVAL,
             };
-            // Either result starts the next round.
+            // A jump and a timeout both start the next cycle.
             let _ = tokio::time::timeout(interval, clock.wait_for_jump()).await;
         }
     }
@@ -59,7 +59,7 @@ async fn sample_members(router: &Router, health: &Health) {
     let clock = router.replicas().clock();
     let mut others = router.members().all();
     others.remove(&router.node());
-    // A single node that is adding a second must be able to cancel that without it.
+    // A single node that is adding a second member must be able to cancel that while the new member is down.
     if others.len() == 1 && router.catalog().group().status().voters == [router.node()].into() {
         others.clear();
     }
@@ -93,7 +93,7 @@ async fn sample_members(router: &Router, health: &Health) {
     health.record_round(router, &gossip);
 }
 
-/// Uses the report request, which every released version answers with its wall clock.
+/// Uses the report request, because every released version includes its wall clock in the response.
 async fn sample(router: &Router, node: NodeId) -> Option<(proto::ReportReply, ClockSample)> {
     let peer = router.members().peer(node)?;
     let body = proto::ReportRequest { clock_only: true }.encode_to_vec();

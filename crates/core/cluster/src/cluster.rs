@@ -1,4 +1,4 @@
-//! This node as a member of the cluster: what it knows of its own membership, and what it does for the others.
+//! This node's membership state, and the request handlers that it provides to other members.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -22,23 +22,22 @@ pub type ReadMemoryWaits = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>;
 /// Describes the time zone database that the node uses.
 pub type ReadTimeZones = Box<dyn Fn() -> TimeZoneDatabase + Send + Sync>;
 
-/// A node's handle on the cluster that it is part of; cheap to clone.
+/// A node's handle to its cluster; cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     pub(crate) router: Router,
     pub(crate) state: Arc<State>,
 }
 
-/// What a node keeps in memory of its own membership. It is made before the router, which holds it, so it can't hold a
-/// router itself.
+/// A node's in-memory cluster state. The router owns it through its hooks, so it must not hold a router itself.
 pub struct State {
-    /// The members have changed: [`crate::watch_members`] stores them and watches their links.
+    /// Notified when the members change. [`crate::watch_members`] then stores them and watches their connections.
     pub(crate) members_changed: Notify,
-    /// The placement of copies has changed.
+    /// Notified when the replica placement changes.
     pub(crate) placement_changed: Notify,
-    /// When this node was taken out of the cluster, in milliseconds since the epoch.
+    /// When this node was removed from the cluster, in milliseconds since the epoch.
     pub(crate) removed: watch::Sender<Option<u64>>,
-    /// Cancelled when the node was taken out and has stored that.
+    /// Cancelled once the node was removed and has stored that fact.
     pub(crate) gone: CancellationToken,
     /// Partitions that are being backed up.
     pub(crate) backups: Sessions,
@@ -54,14 +53,14 @@ pub struct State {
     pub(crate) time_zones: OnceLock<ReadTimeZones>,
     /// The node's data directory.
     pub(crate) data_dir: PathBuf,
-    /// Asks how much free space the directory's file system has.
+    /// Returns the free space of the data directory's file system.
     pub(crate) space: Arc<AskSpace>,
     /// The health of the members.
     pub(crate) health: Health,
 }
 
 impl State {
-    /// The state of a node with this data directory.
+    /// Creates the state of a node with this data directory.
     pub fn new(data_dir: PathBuf, space: Arc<AskSpace>, repair_after: Option<Duration>) -> Self {
         Self {
             members_changed: Notify::new(),
@@ -81,7 +80,7 @@ impl State {
         }
     }
 
-    /// What every member does for the others.
+    /// The request handlers and the catalog watcher that every member runs.
     pub fn duties(self: &Arc<Self>) -> Duties {
         let mut duties = Duties::default();
         duties.answer(method::REPORT, self, |router, state, question| async move {
@@ -127,7 +126,7 @@ impl Watcher for State {
 }
 
 impl Cluster {
-    /// `router` must have been given the duties of `state`.
+    /// `router` must have been created with the hooks of `state`.
     pub fn new(router: Router, state: Arc<State>) -> Self {
         Self { router, state }
     }
@@ -152,8 +151,8 @@ impl Cluster {
         self.state.workers_paused.store(true, Ordering::Relaxed);
     }
 
-    /// Resolves with a text for the operator when the node was taken out of its cluster. The node has stored that and
-    /// should be shut down.
+    /// Resolves with a message for the operator once the node was removed from its cluster and has stored that fact.
+    /// The node should then be shut down.
     pub fn removed(&self) -> impl Future<Output = String> + Send + 'static {
         let (node, state): (NodeId, _) = (self.router.node(), self.state.clone());
         async move {
@@ -172,7 +171,7 @@ impl Cluster {
         self.state.health.own().stuck()
     }
 
-    /// Looks for data that was set aside with acknowledged writes, and returns whether there is any. Blocks the thread.
+    /// Scans for data that was set aside with acknowledged writes, and returns whether there is any. Blocks the thread.
     pub fn find_diverged_data(&self) -> bool {
         match rejoin::find_diverged(&self.state.data_dir) {
             Ok(diverged) => {

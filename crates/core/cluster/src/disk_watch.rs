@@ -1,7 +1,7 @@
 //! Detects a disk that has stopped completing syncs.
 //!
-//! The other members learn of it with the clock samples (`clocks`). A stalled member counts as passive, so
-//! `leader_balance` transfers its leaderships, and its workers follow them.
+//! The other members learn of it through the clock probes (`clocks`). A stalled member is ineligible as a leader, so
+//! `leader_balance` transfers its leaderships, and its workers move with them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -16,7 +16,7 @@ use levada_types::PartitionId;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// After this many checks without a sync the disk is too slow for an election. An idle node writes its probe at the first.
 const SLOW_CHECKS: u32 = 2;
-/// After this many it is stalled: a write has waited for 5 s, half of a request's timeout.
+/// After this many checks the disk is stalled: a write has waited for 5 s, half of a request's timeout.
 const STALLED_CHECKS: u32 = 6;
 /// Timely syncs that a disk must complete to leave either state, so that an occasional sync does not make it flap.
 const RECOVERY_SYNCS: u32 = 3;

@@ -1,9 +1,9 @@
-//! Raises the format of partitions. The catalog's format is the cluster's; all other partitions follow it.
+//! Upgrades the data format of partitions. The catalog's format is the cluster's format, and all other partitions
+//! follow it.
 //!
-//! During an upgrade nodes of two versions apply one log, so nothing may be applied differently until every member
-//! knows the newer format. After that the cluster waits a while longer, as an older version cannot read what a newer
-//! format wrote: until then the upgrade can be rolled back. A cluster that is made by this version has nothing to roll
-//! back to, and gets the newest format when it is created (`founding.rs`).
+//! During an upgrade, nodes of two versions apply the same log, so no behavior may change until every member supports
+//! the newer format. The cluster then waits for a rollback window, because an older version cannot read data in a newer
+//! format. A new cluster has nothing to roll back to, and gets the newest format when it is created (`founding.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +18,9 @@ use tokio::time::Instant;
 use crate::Cluster;
 use crate::report::{self, ClusterReport};
 
-/// How long all members must have known a newer format before the cluster gets it.
+/// How long all members must have supported a newer format before the cluster upgrades to it.
 const ROLLBACK_WINDOW: Duration = Duration::from_secs(3_600);
-/// Interval at which the members are asked for the formats that they know.
+/// Interval at which the members are queried for the formats that they support.
 const ASK_EVERY: Duration = Duration::from_secs(30);
 /// How often a leader checks whether the catalog has a newer format than its partitions.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ pub async fn keep_formats(cluster: Cluster) {
     }
 }
 
-/// Raises the partitions that this node leads to the catalog's format.
+/// Upgrades the partitions that this node leads to the catalog's format.
 async fn follow(router: &Router) {
     let format = format_of(router.catalog().group());
     let mut behind = router.hosted();
@@ -70,7 +70,7 @@ fn format_of(group: &Arc<Group>) -> u32 {
     group.read(|partition| partition.format())
 }
 
-/// Raises the format of partitions. A partition for which that fails is raised later, by its leader in [`follow`].
+/// Upgrades the format of partitions. After a failure, the partition's leader retries in [`follow_catalog_format`].
 async fn raise(router: &Router, partitions: Vec<PartitionId>, format: u32) {
     let raised = partitions.into_iter().map(|partition| async move {
         let command = command::Kind::RaiseFormat(RaiseFormat { format });
@@ -84,7 +84,7 @@ async fn raise(router: &Router, partitions: Vec<PartitionId>, format: u32) {
     futures::future::join_all(raised).await;
 }
 
-/// The newest format that every member knows; none while one of them does not answer.
+/// The newest format that every member supports; `None` if a member did not respond.
 pub(crate) fn known_by_all(report: &ClusterReport) -> Option<u32> {
     let known = report.members.values();
     let known: Option<Vec<u32>> = known.map(|r| Some(r.as_ref().ok()?.format)).collect();
@@ -99,7 +99,7 @@ mod tests {
     use crate::NodeReport;
 
     #[test]
-    fn a_format_is_known_when_every_member_says_so() {
+    fn common_format_is_the_minimum_and_requires_all_members() {
         let member = |format| {
             Ok(NodeReport {
                 format,

@@ -23,12 +23,12 @@ use crate::{formats, report};
 /// The delay before a retry, unless the catalog changes first.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// What a node writes of itself to the catalog, besides its peer address.
+/// The information that a node registers in the catalog, in addition to its peer address.
 #[derive(Clone, Debug)]
 pub struct Own {
-    /// Where clients reach it.
+    /// The HTTP address for clients.
     pub http_address: String,
-    /// Its zone, whose nodes may fail together.
+    /// The zone (failure domain).
     pub zone: String,
 }
 
@@ -64,7 +64,7 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
             .await;
         let members = membership.members();
         for group in router.hosted() {
-            // A copy that was given away and came back belongs to a group that exists already.
+            // A replica that was removed and later reassigned to this node belongs to an existing group.
             if router.replicas().was_given_away(group.id()) || is_added(router, group.id()) {
                 continue;
             }
@@ -74,14 +74,14 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
         }
     }
     if membership.members.len() == 1 {
-        // A single node need not wait for an election time-out.
+        // A single node need not wait for an election timeout.
         for group in router.hosted() {
             group.elect().await;
         }
     }
 }
 
-/// Whether the partition was added after the cluster was made.
+/// Whether the partition was added after the cluster was created.
 fn is_added(router: &Router, partition: PartitionId) -> bool {
     router
         .catalog()
@@ -165,7 +165,7 @@ async fn create(
     let catalog = router
         .route(PartitionId::CATALOG)
         .ok_or(RouteError::Unavailable)?;
-    // Every node uses the same numbers, so only the first proposal takes effect.
+    // Every node uses the same origin and sequence number, so only the first proposal takes effect.
     let numbers = (router.members().cluster(), 1);
     catalog
         .write_once(numbers, commands, REQUEST_TIMEOUT)

@@ -1,7 +1,7 @@
-//! At a partition's leader: makes the partition agree with the catalog. What it holds is configured as the catalog's
-//! rows say, and its Raft group gets the voters that it should have.
+//! On a partition's leader: reconciles the partition's resources and its Raft membership with the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use levada_types::{NodeId, PartitionId};
 use crate::leader_transfer::successors;
 use crate::membership::catalog_members;
 
-/// Pause before a failed change is tried again.
+/// Delay before a failed change is retried.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Runs as long as the node has its copy of the partition.
+/// Runs as long as the node has a replica of the partition.
 pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc<Group>) {
     loop {
         let pending = route.next_change().await;
@@ -36,8 +36,8 @@ pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc
     }
 }
 
-/// Changes the group's voters to those that the catalog has, one at a time, so that the group keeps its majority. Also
-/// finishes a change that another leader has begun. Returns false if the loop has to check again.
+/// Changes the group's voters to those in the catalog, one at a time, so that the group retains its majority. Also
+/// completes a change that a previous leader started. Returns false if the loop must check again.
 async fn change_members(router: &Router, group: &Group) -> bool {
     let status = group.status();
     let partition = group.id();
@@ -54,8 +54,8 @@ async fn change_members(router: &Router, group: &Group) -> bool {
         Some(_) => {}
         None => return false,
     }
-    // After a power loss or a network partition, this node's copy of the catalog may be too old to know which members
-    // have left and joined.
+    // After a power loss or a network partition, the local catalog may be too stale to know which members have left and
+    // joined.
     if router.catch_up_catalog().await.is_err() {
         return false;
     }
@@ -72,7 +72,7 @@ async fn change_members(router: &Router, group: &Group) -> bool {
         return false;
     }
     if step.goes == Some(router.node()) {
-        // This node leads, and can't remove itself: another leader has to.
+        // The leader cannot remove itself, so another node must become the leader first.
         if let Some(successor) = successors(router, group).into_iter().next() {
             tracing::debug!(%partition, heir = %successor, "transferring leadership so that this node can be removed from the partition");
             group.transfer_leader(successor).await;
@@ -85,18 +85,18 @@ async fn change_members(router: &Router, group: &Group) -> bool {
             tracing::warn!(%partition, %error, "failed to change the partition's membership; will retry")
         }
     }
-    // Even after a success: the loop ends with a pass that finds nothing to change.
+    // Check again even after a success: the loop ends only with a pass that finds nothing to change.
     false
 }
 
-/// The members in this node's copy of the catalog, and the next change towards them; `None` if the catalog names none
-/// yet.
+/// The members in the local catalog, and the group's next membership change; `None` if the catalog's member list is not
+/// complete yet.
 fn next_step(router: &Router, status: &GroupStatus) -> Option<(BTreeMap<NodeId, String>, Step)> {
     let members = catalog_members(router)?;
     let step = match router.should_vote(status.partition, &members) {
         Vote::All => step_to_all(router, status, &members),
         Vote::Only { nodes, copies } => step_to_set(router, status, &members, &nodes, copies),
-        // The voters are not chosen yet. Only the catalog gets new copies, which every member needs.
+        // The voters are not chosen yet. Only the catalog gets new replicas, because every member needs one.
         Vote::Unsaid => Step {
             learns: learner(status, &members, status.partition),
             ..Step::default()
@@ -105,8 +105,8 @@ fn next_step(router: &Router, status: &GroupStatus) -> Option<(BTreeMap<NodeId, 
     Some((members, step))
 }
 
-/// Whether a majority of the voters after the step is alive, as far as this node sees. Without one the change itself
-/// could not be committed, and the group could not commit anything any more.
+/// Whether a majority of the voters after the step is reachable from this node. Otherwise the group could commit
+/// neither the change nor any later entry.
 fn leaves_majority(router: &Router, voters: &BTreeSet<NodeId>, step: &Step) -> bool {
     let mut after = voters.clone();
     after.extend(step.comes);
@@ -116,33 +116,45 @@ fn leaves_majority(router: &Router, voters: &BTreeSet<NodeId>, step: &Step) -> b
     after == *voters || router.has_majority(&after)
 }
 
-/// One change of a group's members. Any part may be missing.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// One membership change of a Raft group. Every field is optional.
+#[derive(Default, PartialEq, Eq)]
 struct Step {
-    /// Loses its vote.
+    /// The voter to remove.
     goes: Option<NodeId>,
-    /// Gets a vote.
+    /// The node to add as a voter.
     comes: Option<NodeId>,
-    /// Gets a copy without a vote, as a learner.
+    /// The node to add as a learner.
     learns: Option<NodeId>,
-    /// Stops being a learner.
+    /// The learner to remove.
     is_forgotten: Option<NodeId>,
 }
 
-/// The next step towards a vote for every member.
+/// The labels appear in the log, so they are independent of the field names.
+impl fmt::Debug for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Step")
+            .field("goes", &self.goes)
+            .field("comes", &self.comes)
+            .field("learns", &self.learns)
+            .field("is_forgotten", &self.is_forgotten)
+            .finish()
+    }
+}
+
+/// The next step towards making every member a voter.
 fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId, String>) -> Step {
     let is_leaving = |node: &NodeId| {
         let copy = router.catalog();
         copy.read(|c| c.member(*node).is_some_and(|m| m.leaving))
     };
-    // A leaving member loses its vote on the catalog last: as long as it has that, it learns from the catalog that it
-    // is leaving.
+    // A leaving member remains a voter of the catalog until last, so that it learns from the catalog that it is
+    // leaving.
     let is_out = |node: &NodeId| {
         let left = router.catalog().read(|c| c.former_member(*node).is_some());
         left || (status.partition != PartitionId::CATALOG && is_leaving(node))
     };
-    // A voter that is no member is gone only if it was replaced, so that another member has its address. Otherwise the
-    // catalog may just not name it yet.
+    // A voter that is not a member is removed only if it was replaced, which means that another member has its address.
+    // Otherwise the catalog may just not list it yet.
     let replaced = |voter: &NodeId| {
         let address = status.addresses.get(voter);
         members
@@ -151,8 +163,8 @@ fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId,
     };
     let is_gone = |node: &&NodeId| is_out(node) || (!members.contains_key(node) && replaced(node));
     let goes = status.voters.iter().find(is_gone);
-    // If two members have one address, the old one is about to be removed from the catalog. Until then the new one gets
-    // no vote: it would raise the majority while the old one's vote can't be had.
+    // If two members share an address, the old one is about to be removed from the catalog. Until then the new one is
+    // not added as a voter, because that would raise the quorum while the old one is unreachable.
     let is_alone = |node: &NodeId, address: &String| {
         !members
             .iter()
@@ -161,7 +173,7 @@ fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId,
     let comes = members.iter().find(|(node, address)| {
         !status.voters.contains(node) && !is_leaving(node) && is_alone(node, address)
     });
-    // A learner that is no member has died before it got a vote: a change of members would wait for it for ever.
+    // A learner that is not a member died before it was promoted. A membership change would wait for it forever.
     let is_forgotten = status.learners.iter().find(|n| !members.contains_key(n));
     Step {
         goes: goes.copied(),
@@ -171,8 +183,8 @@ fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId,
     }
 }
 
-/// The next step towards a vote for exactly the nodes of a replica set. A voter is removed only when another one is
-/// added in its place, so that the number of copies stays the same.
+/// The next step towards making exactly the nodes of a replica set the voters. A voter is removed only together with
+/// the addition of another, unless there are too many, so that the number of replicas stays the same.
 fn step_to_set(
     router: &Router,
     status: &GroupStatus,
@@ -203,7 +215,7 @@ fn step_to_set(
     }
 }
 
-/// If this is the catalog, a member that has no copy of it.
+/// For the catalog's partition, a member that has no replica yet; otherwise `None`.
 fn learner(
     status: &GroupStatus,
     members: &BTreeMap<NodeId, String>,
@@ -260,7 +272,7 @@ async fn carry_out(
     if !leaves_majority(router, &status.voters, step) {
         return Err(ProposeError::Stalled);
     }
-    // A member that loses its vote on the catalog stays a learner, as every member needs a copy.
+    // A member that stops being a voter of the catalog remains a learner, because every member needs a replica.
     let is_member = step.goes.is_some_and(|node| members.contains_key(&node));
     let others_learn = partition == PartitionId::CATALOG && is_member;
     group.set_voters(voters, others_learn).await

@@ -1,6 +1,7 @@
 //! This node's view of the members' health: unreachable members, full disks and under-replicated partitions.
 //!
-//! The probes of [`crate::compare_clocks`] carry it between the nodes. Automatic repair is planned from it (ADR 62).
+//! The probes of [`crate::compare_clocks`] gossip this view between the nodes. Automatic repair is planned from it (ADR
+//! 62).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -41,7 +42,8 @@ struct Rounds {
     last_at: Instant,
     /// Under-replicated partitions, according to this node's replicas.
     local: Vec<u32>,
-    /// The same, according to the peers. The catalog cannot tell, as it lists a replica before that is complete.
+    /// Under-replicated partitions, according to the peers. The catalog cannot show this, because it lists a replica
+    /// before the replica is complete.
     remote: BTreeSet<u32>,
     /// What the peers reported about themselves.
     peers: BTreeMap<NodeId, proto::MemberHealth>,
@@ -69,7 +71,7 @@ impl Health {
         self.own.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the next round of probes should follow soon, to confirm that a member is isolated.
+    /// Whether the next probes should follow soon, to confirm that a member is isolated.
     pub(crate) fn is_undecided(&self) -> bool {
         self.lock().isolation.is_undecided()
     }
@@ -107,7 +109,7 @@ impl Health {
         }
     }
 
-    /// Records the responses to one round of probes.
+    /// Records the responses to one cycle of probes.
     pub(crate) fn record_round(
         &self,
         router: &Router,

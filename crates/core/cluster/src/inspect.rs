@@ -1,5 +1,5 @@
-//! Checks a data directory from outside, for `levada doctor`. The directory's data is never written to: the log and the
-//! checkpoints, which can't be opened without writing, are opened as copies.
+//! Checks a data directory offline, for `levada doctor`. The stored data is never modified: the log and the checkpoints
+//! cannot be opened read-only, so temporary copies of them are opened instead.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -21,58 +21,59 @@ use crate::{rejoin, removal};
 
 /// Below this much free space, in bytes, an operator is warned.
 const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024 * 1024;
-/// Number of writes that are timed.
+/// The number of synced writes that are timed.
 const SYNCS: usize = 20;
-/// Bytes of one write: about a small entry of the log.
+/// The size of one write: about that of a small log entry.
 const SYNC_BYTES: usize = 4_096;
-/// Every acknowledged message waits for a sync: above the first limit a node is slow, above the second it is unfit.
+/// Every acknowledged message waits for a sync. A median latency above the first limit is a warning, and above the
+/// second a problem.
 const SYNC_SLOW: Duration = Duration::from_millis(20);
 const SYNC_UNFIT: Duration = Duration::from_millis(200);
 
-/// What AWS's answers about encryption would let one think otherwise.
+/// The notice for unencrypted data. Without it, the encryption attributes in AWS API responses would be misleading.
 pub const IN_CLEAR: &str = "data at rest is not encrypted, regardless of queue or topic encryption attributes; to encrypt it, set encryption.key_file or use an encrypted disk";
 
-/// How bad something is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// It is as it should be.
+    /// No action is needed.
     Fine,
-    /// It is as intended, but may be unexpected.
+    /// The state is as intended, but may be unexpected.
     Note,
-    /// It works, but needs attention.
+    /// The node works, but needs attention.
     Warning,
-    /// It does not work, or soon won't.
+    /// The node does not work, or will soon fail.
     Problem,
 }
 
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// How bad it is.
+    /// The severity.
     pub severity: Severity,
-    /// What was found, and what to do if it is not fine.
+    /// What was found, and the remedy if one is needed.
     pub text: String,
     /// The ARN of the resource that it concerns, if it does not concern a node.
     pub resource: Option<String>,
 }
 
 impl Finding {
-    /// It is as it should be.
+    /// A finding that needs no action.
     pub fn fine(text: impl Into<String>) -> Self {
         Self::new(Severity::Fine, text)
     }
 
-    /// It is as intended, but may be unexpected.
+    /// A finding that is as intended, but may be unexpected.
     pub fn note(text: impl Into<String>) -> Self {
         Self::new(Severity::Note, text)
     }
 
-    /// It needs attention.
+    /// A finding that needs attention.
     pub fn warning(text: impl Into<String>) -> Self {
         Self::new(Severity::Warning, text)
     }
 
-    /// It does not work.
+    /// A finding that prevents correct operation.
     pub fn problem(text: impl Into<String>) -> Self {
         Self::new(Severity::Problem, text)
     }
@@ -86,7 +87,7 @@ impl Finding {
     }
 }
 
-/// Judges an amount of free space.
+/// Rates an amount of free space. `subject` is the prefix of the message.
 pub fn judge_space(free_bytes: u64, whose: &str) -> Finding {
     let mib = free_bytes / (1024 * 1024);
     if free_bytes < FREE_SPACE_RESERVE_BYTES {
@@ -103,8 +104,7 @@ pub fn judge_space(free_bytes: u64, whose: &str) -> Finding {
     }
 }
 
-/// Checks everything that the directory holds, which `keys` open if it is encrypted. Blocks the thread for as long as reading it
-/// takes.
+/// Checks all contents of the directory, using `keys` if it is encrypted. Blocks the thread until everything is read.
 pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
     let node = match DataDir::peek(dir) {
         Ok(Some(node)) => node,
@@ -143,7 +143,7 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
     findings
 }
 
-/// Says whether what a directory holds is encrypted.
+/// Reports whether the directory is encrypted.
 fn judge_encryption(node: &NodeFile) -> Finding {
     match &node.encryption {
         None => Finding::note(IN_CLEAR),
@@ -179,11 +179,11 @@ fn judge_node(node: &NodeFile) -> Finding {
     }
 }
 
-/// Times synced writes, as a node makes them for every message. The file is deleted afterwards.
+/// Times synced writes like those that a node performs for every message. The test file is deleted afterwards.
 fn judge_syncs(dir: &Path) -> Finding {
     let path = dir.join(format!("doctor-{}.tmp", std::process::id()));
     let timed = time_syncs(&path);
-    // If this fails, a small file stays that nothing reads.
+    // A failure only leaves a small unused file behind.
     let _ = std::fs::remove_file(&path);
     match timed {
         Err(error) => Finding::problem(format!(
@@ -224,7 +224,7 @@ fn time_syncs(path: &Path) -> io::Result<Vec<Duration>> {
         .collect()
 }
 
-/// Copies of stores that can't be opened without writing; deleted on drop.
+/// Temporary copies of the stores that cannot be opened read-only; deleted on drop.
 struct Copies(PathBuf);
 
 impl Copies {
@@ -304,7 +304,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
     findings
 }
 
-/// Partitions of which the log holds a copy, not only the mark that is left of one that was given away.
+/// The partitions that have a replica in the log, excluding the tombstones of removed replicas.
 fn held_by(log: &LogStore) -> Vec<PartitionId> {
     let mut partitions = log.partitions();
     partitions.retain(|partition| !levada_replica::is_mark(*partition));
@@ -369,7 +369,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_empty_and_a_fresh_directory_are_fine_and_stay_as_they_are() {
+    fn empty_or_new_directory_has_no_problems_and_is_not_modified() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("data");
         assert_eq!(inspect(&path, None).len(), 1);
@@ -381,11 +381,11 @@ mod tests {
             "{findings:?}"
         );
         let left: Vec<_> = std::fs::read_dir(dir.path()).unwrap().collect();
-        assert_eq!(left.len(), 1, "the copies are gone");
+        assert_eq!(left.len(), 1, "the temporary copies were deleted");
     }
 
     #[test]
-    fn what_is_free_is_judged() {
+    fn free_space_thresholds_determine_severity() {
         let severity = |free| judge_space(free, "disk").severity;
         assert_eq!(severity(FREE_SPACE_RESERVE_BYTES - 1), Severity::Problem);
         assert_eq!(severity(FREE_SPACE_LOW_BYTES - 1), Severity::Warning);
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_none_of_ours_is_a_problem() {
+    fn directory_with_foreign_files_is_a_problem() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("holiday.jpg"), "x").unwrap();
         assert_eq!(inspect(dir.path(), None)[0].severity, Severity::Problem);

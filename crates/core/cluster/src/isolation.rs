@@ -7,15 +7,15 @@ use levada_router::proto::HealthGossip;
 use levada_types::NodeId;
 use tokio::time::Instant;
 
-/// A member counts as isolated if two rounds of probes agree that are this far apart. Setting up a relay takes less.
+/// A member counts as isolated if two probe cycles this far apart agree. Setting up a relay takes less time.
 pub(crate) const CONFIRMATION_DELAY: Duration = Duration::from_millis(300);
 
-/// The suspects, each with the time of the first round that found it.
+/// The suspects, each with the time at which it was first suspected.
 #[derive(Default)]
 pub(crate) struct Isolation(BTreeMap<NodeId, Instant>);
 
 impl Isolation {
-    /// Records the responses of one round, and returns the isolated members.
+    /// Records the responses of one probe cycle, and returns the isolated members.
     pub(crate) fn record_round(
         &mut self,
         me: NodeId,
@@ -27,7 +27,7 @@ impl Isolation {
             .filter(|(_, gossip)| !has_majority(gossip))
             .map(|(node, _)| *node)
             .collect();
-        // Without a peer that can take over, this node continues.
+        // This node remains eligible if no peer can take over.
         if responses.values().any(has_majority)
             && responses.values().all(|g| g.unreachable.contains(&me.0))
         {
@@ -41,7 +41,7 @@ impl Isolation {
         suspects
     }
 
-    /// Whether a suspect is waiting for its second round.
+    /// Whether a suspect still needs confirmation by a later probe.
     pub(crate) fn is_undecided(&self) -> bool {
         self.0.values().any(|at| at.elapsed() < CONFIRMATION_DELAY)
     }
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_member_is_isolated_if_nobody_reaches_it_or_it_reaches_no_majority() {
+    async fn member_is_isolated_if_unreachable_by_all_or_unable_to_reach_a_majority() {
         assert_eq!(isolated(&[(2, &[1]), (3, &[1])]).await, [1]);
         assert_eq!(isolated(&[(2, &[1, 3]), (3, &[])]).await, [2]);
         assert!(isolated(&[(2, &[1]), (3, &[])]).await.is_empty());

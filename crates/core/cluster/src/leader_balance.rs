@@ -1,4 +1,4 @@
-//! Transfers partitions to the nodes that should lead them, a few at a time, once these nodes are up and have caught
+//! Transfers leadership to the preferred leaders, a few partitions at a time, once those nodes are up and have caught
 //! up.
 
 use std::collections::BTreeMap;
@@ -11,16 +11,16 @@ use levada_types::{NodeId, PartitionId};
 
 use crate::leader_transfer;
 
-/// Interval between two rounds.
+/// Interval between two checks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A preferred leader gets its partition back when it has been up for so many rounds.
+/// A preferred leader regains its partitions after it has been up for this many checks.
 const ROUNDS_BEFORE_HANDING_BACK: u32 = 3;
-/// A new leader retains a partition for this many rounds.
+/// A new leader retains a partition for at least this many checks.
 const ROUNDS_LED_MIN: u32 = 2;
-/// Limit of partitions transferred in one round: each transfer interrupts its clients for a moment.
+/// Maximum number of transfers in one check, because each briefly interrupts the partition's clients.
 const HANDED_OVER_AT_ONCE: usize = 4;
 
-/// Runs until the node goes down.
+/// Runs until the node stops.
 pub async fn balance_leaders(router: Router) {
     let mut rounds_up: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut rounds_led: BTreeMap<PartitionId, u32> = BTreeMap::new();
@@ -73,7 +73,7 @@ pub async fn balance_leaders(router: Router) {
     }
 }
 
-/// The node that should lead instead of this one, if it can now.
+/// The node that should lead instead of this one, if it is ready to take over.
 fn successor(router: &Router, group: &Group, rounds_up: &BTreeMap<NodeId, u32>) -> Option<NodeId> {
     let preferred = router.preferred_leader(group.id())?;
     if preferred == router.node() {
@@ -85,13 +85,13 @@ fn successor(router: &Router, group: &Group, rounds_up: &BTreeMap<NodeId, u32>) 
     if is_well && leader_transfer::can_lead(router, group, preferred).is_ok() {
         return Some(preferred);
     }
-    // A node that should lead nothing does not wait for the preferred leader.
+    // An ineligible leader does not wait for the preferred leader.
     let passive = router.passive();
     if !passive.contains(&router.node()) {
         return None;
     }
-    // Only to nodes that keep their votes: another one would transfer the partition back, so as to be removed itself,
-    // and the change of members would never be finished.
+    // Transfer only to nodes that will remain voters. A node that is being removed would transfer the leadership back,
+    // and the membership change would never finish.
     let set = router.set_of(group.id());
     let may_lead = |node: &NodeId| !passive.contains(node) && set.contains(node);
     leader_transfer::successors(router, group)

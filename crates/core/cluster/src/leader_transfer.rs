@@ -1,4 +1,4 @@
-//! Transfers a partition's leadership: at its leader, or by a request to it.
+//! Transfers a partition's leadership, either directly on its leader or through a request to it.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use levada_rpc::{Class, PeerState, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
-/// The most entries by which the next leader may lag.
+/// The maximum number of entries by which the next leader may lag.
 const LAG_MAX: u64 = 64;
-/// Time-out of asking a leader to begin a transfer.
+/// Timeout of the request that makes a leader start a transfer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a leader that shuts down waits for another node to take a partition over.
+/// How long a leader that is shutting down waits for another node to take over a partition.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long each attempt of a transfer waits for the current leader to change, and then for the next one.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A transfer is requested again if a concurrent transfer or election makes another node the leader.
 const HAND_OVER_ATTEMPTS_MAX: usize = 3;
 
-/// At the leader: whether a member could lead the partition now, else why not.
+/// On the leader: checks that `node` could lead the partition now. The error gives the reason why not.
 pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(), String> {
     let status = group.status();
     if !status.voters.contains(&node) {
@@ -60,8 +60,8 @@ pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(
     Ok(())
 }
 
-/// At the leader: the other voters that are up, best candidates first: nodes that should have a copy, then nodes that
-/// may lead, then those that lag least.
+/// On the leader: the other voters that are up, best candidates first. Nodes in the replica set rank highest, then
+/// eligible leaders, then those with the least lag.
 pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
     let status = group.status();
     let passive = router.passive();
@@ -71,7 +71,7 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
         .copied()
         .filter(|n| *n != router.node() && router.members().state(*n) == Some(PeerState::Up))
         .collect();
-    // A node that is about to lose its vote would have to hand over again.
+    // A voter that is about to be removed would have to transfer the leadership again.
     let set = router.set_of(group.id());
     successors.sort_by_key(|n| {
         let matched = status.matched.get(n).copied().unwrap_or(0);
@@ -84,7 +84,8 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
     successors
 }
 
-/// Transfers all partitions that this node leads to members that are up. Returns how many have another leader by now.
+/// Transfers all of this node's leaderships to members that are up. Returns the number of partitions whose leader has
+/// changed.
 pub async fn hand_all_over(router: &Router) -> usize {
     let hosted = router.hosted();
     let led = hosted.iter().filter(|group| group.is_leader());
@@ -93,7 +94,7 @@ pub async fn hand_all_over(router: &Router) -> usize {
             return false;
         };
         group.transfer_leader(successor).await;
-        // At the time-out the other members elect a leader by themselves.
+        // After a timeout, the other members elect a leader by themselves.
         let changed = group.leader_changed(Some(router.node()));
         tokio::time::timeout(TAKE_OVER_TIMEOUT, changed)
             .await
@@ -103,7 +104,7 @@ pub async fn hand_all_over(router: &Router) -> usize {
     handed.into_iter().filter(|taken| *taken).count()
 }
 
-/// Transfers a partition, whichever node leads it. Returns when this node knows the new leader.
+/// Transfers a partition's leadership to `to`, from whichever node has it. Returns when this node knows the new leader.
 pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Result<(), String> {
     let partition = route.partition();
     let mut leader = wait_for_leader(route).await?;
@@ -113,7 +114,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
             Some(group) if leader == router.node() => begin(router, &group, to).await,
             _ => ask(router, leader, partition, to).await,
         };
-        // A former leader refuses, but its successor may not.
+        // A former leader rejects the request, but its successor may accept it.
         if requested.is_err() && route.leader() == Some(leader) {
             return requested;
         }
@@ -181,7 +182,7 @@ async fn ask(
     }
 }
 
-/// Answers a member that asks this node to transfer a partition.
+/// Handles another member's request to transfer a partition's leadership.
 pub(crate) async fn answer_hand_over(
     router: &Router,
     question: Question,

@@ -1,11 +1,11 @@
-//! The cluster's members, the placement of copies and leaders, and backups.
+//! Cluster membership, the placement of replicas and leaders, and backups.
 //!
-//! This crate moves and copies partitions, and changes nothing that users put into them. A node becomes a member by
-//! `bootstrap`, `admission` and `founding`. On the catalog's leader, `membership` and `replica_placement` write to the
-//! catalog who the members are and where copies should be. On every node, `local_copies` opens copies and gives them
-//! away, and `group_members` changes the Raft groups that the node leads to the voters that they should have.
-//! `addresses` and `timelines` keep out copied and reverted data directories, and `rejoin` replaces a reverted one.
-//! Operators' requests come through the [`Operator`].
+//! This crate moves and copies partitions, but never changes the user data in them. A node becomes a member through
+//! `bootstrap`, `admission` and `founding`. On the catalog's leader, `membership` and `replica_placement` write the
+//! members and the desired placement to the catalog. On every node, `local_replicas` opens and removes replicas, and
+//! `group_members` reconciles the voters of the Raft groups that the node leads. `addresses` and `timelines` reject
+//! copied and reverted data directories, and `rejoin` replaces a reverted one. Operators' requests arrive through the
+//! [`Operator`].
 
 mod addresses;
 mod admission;

@@ -1,5 +1,5 @@
-//! Watches the link to each member: tells the Raft groups when a member dies or falls silent, and stores the members
-//! when they change.
+//! Watches the connection to each member: notifies the Raft groups when a member dies or stops responding, and stores
+//! the member list when it changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,15 +12,15 @@ use tokio_util::sync::DropGuard;
 use crate::Cluster;
 use crate::bootstrap::Bootstrap;
 
-/// While a peer is missing, elections for the partitions that it led are triggered up to this often: the first
-/// candidate may lack an entry, or the lease of a silent leader may still hold. After that only the usual election
-/// time-outs apply.
+/// While a peer is missing, elections for the partitions that it led are triggered up to this many times: the first
+/// candidate may lack an entry, or the lease of a silent leader may still be valid. After that only the usual election
+/// timeouts apply.
 const ELECTION_ATTEMPTS_MAX: usize = 12;
 const ELECTION_PAUSE: Duration = Duration::from_millis(100);
-/// How often it is checked whether the groups have removed a former member.
+/// Interval at which to check whether the Raft groups have removed a former member.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Watches the link to every member, and stores the members when they change.
+/// Watches the connection to every member, and stores the member list when it changes.
 pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
     let router = cluster.router.clone();
     let members_changed = &cluster.state.members_changed;
@@ -47,7 +47,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
             }
         }
         watched.retain(|address, _| {
-            // A node that was taken out may still have to vote on that in some groups.
+            // A removed node may still have to vote on its own removal in some groups.
             let stays = members.values().any(|at| at == address) || is_in_a_group(&router, address);
             if !stays {
                 router.members().peers().forget(address);
@@ -70,7 +70,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
         {
             members_changed.notified().await;
         } else {
-            // At the time-out it is checked again whether the groups have removed the former members.
+            // After the timeout, check again whether the groups have removed the former members.
             let _ = tokio::time::timeout(LOOK_EVERY, members_changed.notified()).await;
         }
     }

@@ -1,8 +1,8 @@
-//! This node's copies of partitions: opens those that the catalog assigns to it, and gives away those that it no longer
-//! should have.
+//! Reconciles this node's replicas with the catalog: opens those that are assigned to it, and removes those that no
+//! longer are.
 //!
-//! A copy is deleted only when the partition's leader confirms that the group has committed to do without it: until
-//! then it may be needed. A small mark stays in its place (`levada_replica::is_mark`).
+//! A replica may still be needed until the partition's leader confirms that its removal from the group is committed, so
+//! it is deleted only then. A small tombstone remains (`levada_replica::is_tombstone`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,12 +21,12 @@ use prost::Message as _;
 use crate::Cluster;
 use crate::group_members::follow_catalog;
 
-/// How often the leader is asked whether a copy may be deleted.
+/// Interval at which the leader is queried whether a replica may be deleted.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Time-out of that request.
+/// Timeout of that request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Starts the tasks of a copy that was opened.
+/// Starts the tasks of a newly opened replica.
 pub fn begin_copy(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
     let stop = router.stop().child_token();
     // With replica sets, this replica may be the target of a move, or may have been replaced while the node was down.
@@ -79,7 +79,7 @@ async fn serve_when_current(router: Router, route: Arc<Route>, group: Arc<Group>
     router.waiters().wake_all();
 }
 
-/// Runs until the node goes down.
+/// Runs until the node stops.
 pub async fn keep_copies(cluster: Cluster) {
     loop {
         let settled = reconcile(&cluster).await;
@@ -87,14 +87,14 @@ pub async fn keep_copies(cluster: Cluster) {
         if settled {
             changed.await;
         } else {
-            // At the time-out what is left is tried again.
+            // After the timeout, the remaining work is retried.
             let _ = tokio::time::timeout(LOOK_EVERY, changed).await;
         }
     }
 }
 
-/// Compares this node's copies with the catalog, and opens or gives away what differs. Returns false if something is
-/// left to do.
+/// Compares this node's replicas with the catalog, and opens or removes replicas as needed. Returns false if work
+/// remains.
 async fn reconcile(cluster: &Cluster) -> bool {
     let router = &cluster.router;
     let placed: Vec<PartitionId> = router.catalog().read(|catalog| {
@@ -109,7 +109,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
         }
     }
     if router.partition_count() != known {
-        // The node's file has the number of partitions: it has to be stored again.
+        // `node.json` includes the number of partitions, so it must be stored again.
         cluster.state.members_changed.notify_one();
     }
     router.look_for_gaps();
@@ -142,7 +142,8 @@ async fn open(router: &Router, route: &Arc<Route>) -> bool {
     }
 }
 
-/// Initializes the group of a partition that was added, on the first of its nodes.
+/// Initializes the Raft group of a newly added partition. Only the node with the lowest ID in its replica set does
+/// this.
 async fn initialize(router: &Router, group: &Group) -> bool {
     let partition = group.id();
     let row = router
@@ -174,12 +175,12 @@ async fn give_away(router: &Router, route: &Arc<Route>) -> bool {
     if !is_released(router, route).await {
         return false;
     }
-    // The catalog may have assigned the copy to this node again.
+    // The catalog may have assigned the replica to this node again.
     if router.is_assigned(partition) != Some(false) {
         return false;
     }
     route.end_copy();
-    // Polls that waited for what is applied here must find another copy now.
+    // Polls that waited on the local replica must now wait on another one.
     router.waiters().wake_all();
     match router.replicas().give_away(partition).await {
         Ok(()) => {
@@ -217,14 +218,14 @@ async fn is_released(router: &Router, route: &Route) -> bool {
     )
 }
 
-/// Answers a member that asks whether its copy may be deleted.
+/// Handles a member's query whether it may delete its replica.
 pub(crate) async fn answer_release(
     router: &Router,
     question: Question,
 ) -> Result<Bytes, RemoteError> {
     let (partition, from) = (question.partition, question.from);
     let released = match router.route(partition).and_then(|route| route.led_group()) {
-        // A leader that was replaced without knowing it must not confirm that: `read_index` fails there.
+        // A deposed leader must not confirm the removal. `read_index` fails on such a leader.
         Some(group) if group.read_index().await.is_ok() => {
             let status = group.status();
             status.settled && !status.voters.contains(&from) && !status.learners.contains(&from)

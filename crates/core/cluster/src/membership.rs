@@ -1,8 +1,8 @@
-//! Reads the members from the catalog, and finishes a change of members that is under way.
+//! Reads the members from the catalog, and completes a cluster membership change that is in progress.
 //!
-//! The second part runs on every node and acts on the one that leads the catalog: each partition's leader changes its
-//! own group (`group_members`), and when all have, the catalog's leader writes that down. If that node or the operator
-//! is interrupted, the next leader continues.
+//! The task that completes a change runs on every node, but acts only on the catalog's leader. Each partition's leader
+//! changes its own group (`group_members`), and when all have finished, the catalog's leader records that. If that node
+//! or the operator is interrupted, the next leader continues.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use crate::cluster::State;
 use crate::report::{self, ClusterReport};
 use crate::{Cluster, replica_placement};
 
-/// Interval between two rounds.
+/// Interval between two iterations.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// The members' loads are compared every so many rounds, which is every ten seconds.
+/// The members' loads are compared after this many iterations, which is every ten seconds.
 const ROUNDS_PER_LOAD_CHECK: u32 = 40;
-/// Blocked moves are planned again after this many rounds, as free space may have changed.
+/// Blocked moves are planned again after this many iterations, because free space may have changed.
 const ROUNDS_PER_RETRY: u32 = 8;
 
 /// Runs until the process ends.
@@ -85,16 +85,16 @@ pub async fn see_changes_through(cluster: Cluster) {
             if_version: version,
             kind: Some(step),
         });
-        // If there is no answer, or the step is refused as the members have changed meanwhile, the next round tries
-        // again.
+        // After a timeout, or a rejection because the members have changed, the next iteration retries.
         if let Err(error) = router.change(kind).await {
             tracing::warn!(%error, "a step of the membership change failed; will retry");
         }
     }
 }
 
-/// The members that the catalog names; `None` while this node knows an address that the catalog does not name yet. A
-/// founder before 0.3.0 writes the members one by one, and one that is not written yet must not be taken for removed.
+/// The members listed in the catalog; `None` while this node knows an address that the catalog does not list yet. A
+/// founder before 0.3.0 writes the members one by one, and one that is not written yet must not be mistaken for
+/// removed.
 pub(crate) fn catalog_members(router: &Router) -> Option<BTreeMap<NodeId, String>> {
     let moved = router.members().moved();
     let rows: BTreeMap<_, _> = router.catalog().read(|catalog| {
@@ -110,7 +110,7 @@ pub(crate) fn catalog_members(router: &Router) -> Option<BTreeMap<NodeId, String
     (complete && !rows.is_empty()).then_some(rows)
 }
 
-/// Takes over the members that the catalog names, or notes that this node was taken out.
+/// Updates the router's member list from the catalog, or records that this node was removed.
 pub(crate) fn adopt_members(router: &Router, state: &State) {
     let left = router
         .catalog()
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_leaves_the_catalog_last() {
+    fn removed_node_leaves_data_partitions_before_the_catalog() {
         let begun = change(Kind::Remove, 3, false);
         let all: &[u64] = &[1, 2, 3];
         assert_eq!(next_step(&begun, &report(all, [all, all])), None);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_has_come_when_it_votes_everywhere() {
+    fn add_or_replace_finishes_when_new_member_votes_in_every_partition() {
         let two: &[u64] = &[1, 2];
         assert_eq!(
             next_step(&change(Kind::Add, 0, false), &report(two, [two, two])),

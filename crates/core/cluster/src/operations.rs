@@ -1,9 +1,9 @@
-//! Operations on a live cluster: transfer leaders, drain, grow, shrink, replace.
+//! Operations on a running cluster: transferring leadership, and draining, adding, removing or replacing members.
 //!
-//! An operation checks the whole cluster first. It is refused, with the reason and the safe way, if it would cost the
-//! majority or collide with a change that is under way. Otherwise it writes one row to the catalog, provided that the
-//! members are still in the version that it checked, and returns: the cluster does the rest by itself, whichever node
-//! is interrupted. Any member takes any operation.
+//! An operation first checks the whole cluster. It is rejected, with the reason and a remedy, if it would lose the
+//! majority or conflict with a change in progress. Otherwise it writes one catalog row, conditional on the membership
+//! version that it checked, and returns. The cluster completes the change by itself, even if a node fails. Any member
+//! accepts any operation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,30 +25,31 @@ use crate::bootstrap::Bootstrap;
 use crate::report::{self, ClusterReport};
 use crate::{Cluster, leader_transfer, replica_placement};
 
-/// Limit of members: each has the catalog and a link to every other. Five for each of three zones.
+/// Maximum number of members: five in each of three zones. Each has a catalog replica and a connection to every other.
 const MEMBERS_MAX: usize = 15;
-/// Attempts to catch up with the catalog's leader, each as long as a request may take: an operator waits longer than a
-/// client, and an operation is often given just when a node has died.
+/// Attempts to catch up with the catalog's leader, each limited by the request timeout. An operator can wait longer
+/// than a client, and often runs an operation just after a node has died.
 const CATCH_UP_ATTEMPTS_MAX: usize = 3;
 /// How long an operation waits for partitions without a leader, and how often it checks them.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const SETTLE_PAUSE: Duration = Duration::from_millis(200);
 
-/// Why an operation was not carried out. Each text says what to do.
+/// Why an operation failed. Each message includes a remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum OperationError {
-    /// It would do harm, or does not apply now. Nothing was changed.
+    /// The operation is unsafe, or not applicable now. Nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// The members changed between the check and the change. Nothing was changed; it can be tried again at once.
+    /// The members changed between the check and the write. Nothing was changed, and the operation can be retried
+    /// immediately.
     #[error(
         "another operation changed the cluster membership at the same time; check `levada cluster status` and try again"
     )]
     Raced,
-    /// It names something that does not exist.
+    /// The operation refers to something that does not exist.
     #[error("{0}")]
     Unknown(String),
-    /// The catalog did not answer: the operation may still take effect.
+    /// The catalog did not respond. The operation may still take effect.
     #[error(
         "{0}: the operation may or may not take effect; check `levada cluster status` before you retry"
     )]
@@ -57,7 +58,7 @@ pub enum OperationError {
 
 type Outcome<T> = Result<T, OperationError>;
 
-/// Operates the cluster, through one member; cheap to clone.
+/// Runs cluster operations through one member; cheap to clone.
 #[derive(Clone)]
 pub struct Operator {
     pub(crate) cluster: Cluster,
@@ -65,18 +66,18 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// `bootstrap` is used to query nodes that are no members.
+    /// `bootstrap` is used to query nodes that are not members.
     pub fn new(cluster: Cluster, bootstrap: Arc<Bootstrap>) -> Self {
         Self { cluster, bootstrap }
     }
 
-    /// The cluster as each member reports it.
+    /// Collects a report from every member.
     #[boxed]
     pub async fn report(&self) -> ClusterReport {
         report::gather(&self.cluster).await
     }
 
-    /// Transfers a partition to a member, which remains its preferred leader until `rebalance`.
+    /// Transfers a partition's leadership to a member, which remains its preferred leader until `rebalance`.
     #[boxed]
     pub async fn transfer(&self, partition: PartitionId, to: &str) -> Outcome<NodeId> {
         let router = &self.cluster.router;
@@ -121,7 +122,8 @@ impl Operator {
         Ok(to)
     }
 
-    /// Drops the preferences that `transfer` has set: leaders move back to those that should lead, a few each second.
+    /// Clears the preferences that `transfer` has set. Leadership then moves back to the default leaders, a few
+    /// partitions per second.
     #[boxed]
     pub async fn rebalance(&self) -> Outcome<()> {
         let version = self.members_version().await?;
@@ -129,14 +131,14 @@ impl Operator {
             .await
     }
 
-    /// Transfers everything that this node leads, as it is about to stop. Returns how many partitions. A node that does
-    /// not stop gets them back within seconds.
+    /// Transfers all of this node's leaderships before it stops, and returns the number of transfers. If the node does
+    /// not stop, it regains them within seconds.
     #[boxed]
     pub async fn step_down(&self) -> usize {
         leader_transfer::hand_all_over(&self.cluster.router).await
     }
 
-    /// Drains a node, which then leads nothing, or undrains it.
+    /// Drains a node, so that it leads no partition, or undrains it.
     #[boxed]
     pub async fn set_draining(&self, node: &str, draining: bool) -> Outcome<NodeId> {
         let version = self.members_version().await?;
@@ -160,7 +162,7 @@ impl Operator {
         Ok(node)
     }
 
-    /// Allows a new member at an address: an empty node that starts there joins.
+    /// Announces a new member at an address, so that an empty node that starts there can join.
     #[boxed]
     pub async fn add(&self, address: &str) -> Outcome<()> {
         let version = self.members_version().await?;
@@ -204,8 +206,8 @@ impl Operator {
             .await
     }
 
-    /// Begins to take a member out: first its partitions get other leaders, then it loses its votes, then its row in
-    /// the catalog.
+    /// Starts to remove a member: first its leaderships are transferred, then it leaves the Raft groups, and finally
+    /// its catalog row is deleted.
     #[boxed]
     pub async fn remove(&self, node: &str) -> Outcome<NodeId> {
         let version = self.members_version().await?;
@@ -230,8 +232,8 @@ impl Operator {
         Ok(node)
     }
 
-    /// Notes that a member's directory is being emptied, so that nothing else is changed until a new node has joined in
-    /// its place.
+    /// Records that a member's data directory is being wiped, which blocks other changes until a replacement node has
+    /// joined.
     #[boxed]
     pub async fn replace(&self, node: &str) -> Outcome<NodeId> {
         let version = self.members_version().await?;
@@ -249,8 +251,8 @@ impl Operator {
         Ok(node)
     }
 
-    /// Gives the cluster more partitions, for queues that are created from then on. `count` excludes the catalog.
-    /// Returns how many there were.
+    /// Increases the number of partitions to `count`, which excludes the catalog. Queues that are created afterwards
+    /// can use the new partitions. Returns the previous count.
     #[boxed]
     pub async fn raise_partitions(&self, count: u32) -> Outcome<u32> {
         let version = self.members_version().await?;
@@ -274,7 +276,7 @@ impl Operator {
         Ok(now)
     }
 
-    /// Cancels the change that is under way, if no node has joined or left yet.
+    /// Cancels the membership change in progress, if no node has joined or left yet.
     #[boxed]
     pub async fn cancel(&self) -> Outcome<()> {
         let version = self.members_version().await?;
@@ -282,7 +284,7 @@ impl Operator {
             .await
     }
 
-    /// Brings this node's copy of the catalog up to date, and returns the version of the members in it.
+    /// Catches up with the catalog's leader, and returns the membership version.
     async fn members_version(&self) -> Outcome<u64> {
         let mut caught_up = self.cluster.router.catch_up_catalog().await;
         for _ in 1..CATCH_UP_ATTEMPTS_MAX {
@@ -300,7 +302,7 @@ impl Operator {
         Ok(copy.read(|catalog| catalog.members_version()))
     }
 
-    /// A report of the cluster once all partitions are settled, or, after [`SETTLE_TIMEOUT`], as it is then.
+    /// Returns a cluster report once all partitions are settled, or after [`SETTLE_TIMEOUT`] at the latest.
     async fn settled_report(&self) -> ClusterReport {
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         loop {
@@ -322,13 +324,14 @@ impl Operator {
             .is_some_and(|c| c.kind() == MembersChangeKind::Add && c.node == node.0)
     }
 
-    /// Refuses while a change of members or an upgrade is under way, or a partition is not settled.
+    /// Fails while a membership change or an upgrade is in progress, or a partition is not settled.
     fn expect_no_change(&self, report: &ClusterReport) -> Outcome<()> {
         self.expect_no_operation(report)?;
         Self::expect_settled(report)
     }
 
-    /// As [`Self::expect_no_change`], but a dead member can be removed or replaced while its partitions are being repaired.
+    /// Like [`Self::ensure_no_change`], but a dead member can be removed or replaced while its partitions are being
+    /// repaired.
     fn expect_removable(&self, report: &ClusterReport, node: NodeId) -> Outcome<()> {
         let all_led = report.partitions.len() == report.partition_count;
         if all_led && self.cluster.state.health.dead().contains(&node) {
@@ -353,7 +356,7 @@ impl Operator {
         }
     }
 
-    /// Finds a member by what an operator typed: its number, as `n17` or `17`, or its peer address.
+    /// Finds a member by an operator's input: its ID, as `n17` or `17`, or its peer address.
     fn member(&self, text: &str) -> Outcome<NodeId> {
         let members = self.cluster.router.members().all();
         let number = text.strip_prefix('n').unwrap_or(text).parse().ok();
@@ -402,7 +405,7 @@ impl Operator {
     }
 }
 
-/// Refuses if a member has another version or supports another format. Two builds can share a version number.
+/// Fails if a member has another version or supports another format. Two builds can share a version number.
 fn expect_same_release(report: &ClusterReport) -> Outcome<()> {
     let own = report::own_version();
     for (node, other) in &report.members {
@@ -418,11 +421,11 @@ fn expect_same_release(report: &ClusterReport) -> Outcome<()> {
     Ok(())
 }
 
-/// Refuses if without the node some partition would have no majority that answers, or could not agree on the change.
+/// Fails if some partition would have no reachable majority without the node, or could not commit its removal.
 fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> {
     let members: BTreeSet<NodeId> = report.members.keys().copied().collect();
     let up = report.up();
-    // With more than [`COPIES`] members a copy that is removed is replaced on another member.
+    // With more than [`REPLICATION_FACTOR`] members, a removed replica is replaced on another member.
     let is_replaced = |voters: &BTreeSet<NodeId>| {
         report.members.len() > COPIES && up.iter().any(|n| *n != node && !voters.contains(n))
     };
@@ -437,7 +440,7 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
         let remaining = voters.len() - 1 + usize::from(is_replaced(voters));
         let have = others + usize::from(is_replaced(voters));
         let needed = remaining / 2 + 1;
-        // The change itself needs a majority of the present voters, which counts the node if it answers.
+        // The change itself needs a majority of the current voters, which includes the node if it is reachable.
         if have >= needed && answering > voters.len() / 2 {
             continue;
         }
@@ -526,15 +529,15 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_must_remain() {
+    fn removal_is_rejected_unless_a_reachable_majority_remains() {
         let allowed = |up: &[u64], down: &[u64], node| {
             expect_majority_without(&report(up, down), NodeId(node)).is_ok()
         };
         assert!(allowed(&[1, 2, 3], &[], 3));
-        assert!(allowed(&[1, 2], &[3], 3), "the dead one may be taken out");
-        assert!(!allowed(&[1, 2], &[3], 2), "a living one not");
+        assert!(allowed(&[1, 2], &[3], 3), "the dead node can be removed");
+        assert!(!allowed(&[1, 2], &[3], 2), "a live node cannot be removed");
         assert!(allowed(&[1, 2], &[], 2));
-        assert!(!allowed(&[1], &[2], 2), "nobody could agree on it");
+        assert!(!allowed(&[1], &[2], 2), "no majority for the change");
         assert!(allowed(&[1, 2, 3, 4], &[5], 1));
         assert!(!allowed(&[1, 2, 3], &[4, 5], 1));
         let said = expect_majority_without(&report(&[1, 2], &[3]), NodeId(2)).unwrap_err();

@@ -21,7 +21,7 @@ const RELAYED_AFTER: Duration = Duration::from_secs(3);
 pub(crate) struct OwnHealth {
     /// The replicas that are behind, each with its applied index and the time since which it has not changed.
     behind: BTreeMap<PartitionId, (u64, Instant)>,
-    /// The applied indexes at the last round.
+    /// The applied indexes at the last probe cycle.
     pub(crate) applied: BTreeMap<u32, u64>,
     unready: Option<Unready>,
     pub(crate) diverged: Vec<proto::DivergedData>,
@@ -33,7 +33,8 @@ struct Unready {
     warnings: u32,
 }
 
-/// The applied indexes of the replicas that should be current. Those that are moving here or away are not.
+/// The applied indexes of the replicas that should be current. Replicas that are moving to or from this node are
+/// excluded.
 pub(crate) fn voting_indexes(router: &Router) -> BTreeMap<PartitionId, u64> {
     let routes = router.routes();
     let groups = routes.iter().filter_map(|route| route.serving_group());

@@ -25,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const FIRST_REMINDER: Duration = Duration::from_secs(5);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Says why a fenced node is waiting, and what resolves that.
+/// Explains why a fenced node is waiting, and how to resolve that.
 pub fn waiting_message(fenced: &Fenced) -> String {
     format!(
         "{}. The node rejoins by itself once the other members have a majority, so start any that are down. If several nodes report this, stop all nodes and run `levada recover`; see docs/operations/disk-faults.md",
@@ -34,7 +34,8 @@ pub fn waiting_message(fenced: &Fenced) -> String {
 }
 
 impl Bootstrap {
-    /// Records that this node is fenced, so that it stays so even if the peer that knew is down at the next start.
+    /// Records that this node is fenced, so that it stays fenced even if the peer that detected it is down at the next
+    /// start.
     pub fn record_fence(&self, reason: Fence) -> Result<Fenced, String> {
         let fenced = Fenced {
             reason: reason.to_string(),

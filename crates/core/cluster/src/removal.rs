@@ -1,9 +1,9 @@
-//! Whether this node still belongs to its cluster.
+//! Detects that this node was removed from its cluster.
 //!
-//! A member that is taken out learns that from the catalog while it still has a vote there. One that was down meanwhile
-//! still remembers a leader, which sends it nothing any more. In both cases it asks the other members. They confirm the
-//! removal once the catalog's group has committed to do without the node, too: until then its vote may be needed for
-//! just that. Then the node stores its removal and never takes part again: its copy is out of date.
+//! A removed member learns of its removal from the catalog while it is still a voter there. A member that was down
+//! meanwhile still remembers a leader, which no longer replicates to it. In both cases it queries the other members.
+//! They confirm the removal only once the catalog's Raft group has committed it, because that commit may need the
+//! node's vote. The node then stores its removal and never participates again, since its data is stale.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,26 +23,27 @@ use crate::bootstrap::Bootstrap;
 use crate::stored_membership::Membership;
 use crate::{Cluster, StartError};
 
-/// How often a node asks while it knows no leader of the catalog, or has learned that it was taken out.
+/// The query interval while the catalog has no reachable leader, or after the node has learned of its removal.
 const ASK_EVERY: Duration = Duration::from_secs(1);
-/// How often a node asks while all seems well: after a restart, a leader that it only remembers looks alive.
+/// The query interval while the node appears healthy. After a restart, a leader that it only remembers appears
+/// reachable.
 const ASK_ANYWAY_EVERY: Duration = Duration::from_secs(10);
-/// Time-out of one request.
+/// Timeout of one request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The text for the operator of a node that was taken out.
+/// The message for the operator of a removed node.
 pub fn farewell(node: NodeId, removed_at: u64) -> String {
     format!(
         "{node} was removed from its cluster (at Unix time {removed_at} ms) and no longer serves requests. Its data directory is no longer needed. To rejoin, start the node with an empty data directory and run `levada cluster add ADDRESS` on an existing member"
     )
 }
 
-/// Empties the directory of a node that was taken out of its cluster; refuses any other. The directory itself stays, as
-/// a volume may be mounted there. It can be repeated after an interruption: the file with the node's identity is
+/// Deletes the contents of a removed node's data directory, and fails for any other directory. The directory itself
+/// remains, because it may be a mount point. An interrupted call can be repeated, because the node's identity file is
 /// deleted last.
 ///
 /// # Errors
-/// The directory is in use, cannot be read or written, or is not that of a node that was taken out.
+/// Fails if the directory is in use, cannot be read or written, or does not belong to a removed node.
 pub fn empty_directory(path: &Path) -> Result<(), StartError> {
     let failed = |e: &dyn std::fmt::Display| StartError::DataDir(e.to_string());
     let dir = DataDir::open(path).map_err(|e| failed(&e))?;
@@ -57,10 +58,10 @@ pub fn empty_directory(path: &Path) -> Result<(), StartError> {
     dir.empty().map_err(|e| failed(&e))
 }
 
-/// Answers a node that asks whether it is still a member.
+/// Handles a node's query whether it is still a member.
 ///
 /// # Errors
-/// When the question cannot be read.
+/// Fails if the request cannot be decoded.
 pub fn answer_standing(router: Option<&Router>, body: Bytes) -> Result<Bytes, RemoteError> {
     let request = proto::StandingRequest::decode(body).map_err(malformed)?;
     let reply = router.map(|router| standing_of(router, &request));
@@ -85,7 +86,7 @@ fn standing_of(router: &Router, request: &proto::StandingRequest) -> proto::Stan
     }
 }
 
-/// Waits until this node is taken out of the cluster, then stores that and cancels `State::gone`.
+/// Waits until this node is removed from the cluster, then stores that fact and cancels `State::removal_stored`.
 pub async fn watch_standing(cluster: Cluster, bootstrap: Arc<Bootstrap>, configured: Vec<String>) {
     let (router, state) = (&cluster.router, &cluster.state);
     let at = ask_until_removed(&cluster, &configured).await;

@@ -1,7 +1,7 @@
-//! Writes to the catalog where copies should be, as members come and go. Runs on the catalog's leader.
+//! Writes the desired replica placement to the catalog as members join and leave. Runs on the catalog's leader.
 //!
-//! The plan is a function of the catalog's rows ([`levada_placement::Plan`]); here the rows are read, and the plan's
-//! next step is written.
+//! The plan is a pure function of the catalog's rows ([`levada_placement::Plan`]). This module reads the rows and
+//! writes the plan's next step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use levada_types::{NodeId, PartitionId};
 use crate::Cluster;
 use crate::report::{ClusterReport, NodeReport, own_version};
 
-/// Where copies should be; `None` while every member has a copy of everything, so that no rows are needed.
+/// The placement plan; `None` while every member has a replica of every partition, so that no rows are needed.
 pub(crate) fn plan_of(cluster: &Cluster) -> Option<Plan> {
     let router = &cluster.router;
     let partitions: Vec<PartitionId> = router.routes().iter().map(|r| r.partition()).collect();
@@ -26,8 +26,8 @@ pub(crate) fn plan_of(cluster: &Cluster) -> Option<Plan> {
     Some(plan.with_leaders(|partition| router.leader_in_turn(partition)))
 }
 
-/// The rows of two partitions that should swap leaders because one node has too much load; `None` if there are none
-/// now.
+/// The updated rows of two partitions that should swap leaders because one node is overloaded; `None` if no swap is
+/// due.
 fn leader_swap(router: &Router, watch: &mut Watch) -> Option<(RowVersions, Vec<PartitionRow>)> {
     let passive = router.passive();
     let (read, rows, may_lead) = router.catalog().read(|catalog| {
@@ -57,15 +57,15 @@ fn leader_swap(router: &Router, watch: &mut Watch) -> Option<(RowVersions, Vec<P
     Some((read, changed.to_vec()))
 }
 
-/// Checks once whether a node has too much load, and if so swaps two leaders.
+/// Checks once whether a node is overloaded, and if so swaps two leaders.
 pub(crate) async fn balance_load(router: &Router, watch: &mut Watch) {
     if let Some((read, rows)) = leader_swap(router, watch) {
         place(router, read, rows).await;
     }
 }
 
-/// The change that gives a cluster `count` partitions, the catalog included: the new ones are placed on the members
-/// that have least.
+/// The catalog change that grows a cluster to `count` partitions, including the catalog. The new partitions are placed
+/// on the members with the fewest replicas.
 pub(crate) fn place_more(router: &Router, count: u32) -> change_members::Kind {
     let (mut now, mut candidates) = (Sets::new(), BTreeMap::new());
     let (mut usable, full) = (router.members().all(), router.full_members());
@@ -135,8 +135,7 @@ async fn place(router: &Router, versions: RowVersions, rows: Vec<PartitionRow>) 
         if_version: versions.members,
         kind: Some(versions.place(rows)),
     });
-    // If there is no answer, or the change is refused as the members have changed meanwhile, the next round plans
-    // again.
+    // After a timeout, or a rejection because the members have changed, the next iteration plans again.
     match router.change(change).await {
         Ok(Ok(_) | Err(CatalogRefusal::Changed)) => true,
         Ok(Err(refusal)) => {

@@ -1,5 +1,5 @@
-//! The report of the cluster: one member gathers what every member reports of itself and of the partitions that it
-//! leads. Used by operations, which check it before they change anything, and by `levada doctor`.
+//! The cluster report: one member collects every member's report about itself and the partitions that it leads.
+//! Operations check it before they change anything, and `levada doctor` displays it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -17,38 +17,38 @@ use tokio::time::Instant;
 use crate::Cluster;
 use crate::replica_placement::plan_of;
 
-/// Time-out of one request.
+/// Timeout of one request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// Counters of dropped records in one member's report. `/metrics` has all of them.
+/// Maximum number of dropped-record counters in one member's report. `/metrics` has all of them.
 const DROPPED_MAX: usize = 50;
 
 /// The cluster, as its members report it.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterReport {
-    /// All members; for one that did not answer, why.
+    /// Every member's report, or the reason why it did not respond.
     pub members: BTreeMap<NodeId, Result<NodeReport, String>>,
-    /// The partitions whose leader answered.
+    /// The partitions whose leader responded.
     pub partitions: BTreeMap<PartitionId, PartitionReport>,
-    /// How many partitions there are.
+    /// The number of partitions.
     pub partition_count: usize,
-    /// The nodes that should vote, for partitions with a replica set of their own; in the others every member should.
+    /// The desired voters of the partitions that have a placement row. In other partitions, every member should vote.
     pub sets: BTreeMap<PartitionId, BTreeSet<NodeId>>,
-    /// What is left to do until all copies are where they should be, in words.
+    /// A description of the placement work that remains, if any.
     pub unplaced: Option<String>,
     /// The partitions whose replica set includes a dead member, and whether it can be replaced.
     pub repairs: BTreeMap<PartitionId, Result<(), Blocked>>,
 }
 
-/// One member.
+/// One member's report.
 #[derive(Clone, Debug, Default)]
 pub struct NodeReport {
     /// The program's version.
     pub version: String,
-    /// The newest format of partitions that it knows.
+    /// The newest partition format that it supports.
     pub format: u32,
     /// By how much its clock is ahead of cluster time, in milliseconds.
     pub clock_ahead_ms: i64,
-    /// The error of that figure: half the duration of the request, in milliseconds.
+    /// The uncertainty of `clock_ahead_ms`: half the request's round-trip time, in milliseconds.
     pub clock_error_ms: u64,
     /// Whether its clock disagrees with the majority.
     pub clock_skewed: bool,
@@ -81,23 +81,23 @@ pub struct PartitionReport {
     pub leader: NodeId,
     /// Its term.
     pub term: u64,
-    /// Members that vote.
+    /// The voters.
     pub voters: BTreeSet<NodeId>,
     /// Learners: members that get all entries but do not vote.
     pub learners: BTreeSet<NodeId>,
-    /// No change of the voters is under way.
+    /// Whether no membership change is in progress.
     pub settled: bool,
     /// By how many entries each member lags.
     pub lag: BTreeMap<NodeId, u64>,
-    /// Bytes of proposals a second, as a moving average.
+    /// Proposal bytes per second, as a moving average.
     pub bytes_per_s: u64,
     /// The approximate size of its blocks.
     pub stored_bytes: u64,
 }
 
 impl ClusterReport {
-    /// What is unfinished, in words; None if every partition has a leader, exactly the voters that it should have, and
-    /// no change of them under way.
+    /// Describes the remaining work; `None` if every partition has a leader, exactly the desired voters, and no
+    /// membership change in progress.
     pub fn unfinished(&self) -> Option<String> {
         // A blocked repair does not count, or it would prevent adding the node that unblocks it.
         let repairs = self.repairs.values().filter(|r| r.is_ok()).count();
@@ -133,7 +133,7 @@ impl ClusterReport {
         self.unplaced.clone()
     }
 
-    /// The votes and live members, from which the placement of copies is planned.
+    /// The voters, reachable members and free space, from which replica placement is planned.
     pub(crate) fn votes(&self) -> Reported {
         let votes = self.partitions.iter().map(|(partition, report)| {
             let votes = Votes {
@@ -170,7 +170,8 @@ impl ClusterReport {
     }
 }
 
-/// This node's version. The binary has it as text, so that a test can patch a copy into an older version.
+/// This node's version. It is embedded as text, so that a test can patch a copy of the binary to report an older
+/// version.
 pub(crate) fn own_version() -> &'static str {
     std::hint::black_box(env!("CARGO_PKG_VERSION"))
 }
@@ -228,7 +229,7 @@ fn recently_dropped(router: &Router) -> Vec<proto::DroppedRecords> {
     let now_ms = router.replicas().clock().now_or_wall().as_millis();
     let mut all = router.dropped().all();
     all.sort_by_key(|dropped| std::cmp::Reverse(dropped.last_at_ms));
-    // Accounts take turns, so that one cannot displace the others.
+    // Select round-robin across accounts, so that one account cannot displace the others.
     let (mut counts, mut ranked) = (BTreeMap::<String, usize>::new(), Vec::new());
     for dropped in all {
         let rank = counts.entry(dropped.account().to_owned()).or_default();
@@ -246,7 +247,7 @@ fn recently_dropped(router: &Router) -> Vec<proto::DroppedRecords> {
     recent.collect()
 }
 
-/// The part of the report that [`crate::compare_clocks`] requests.
+/// The subset of the report that [`crate::compare_clocks`] requests.
 fn clocks_of_this_node(router: &Router) -> proto::ReportReply {
     let clock = router.replicas().clock();
     proto::ReportReply {
@@ -260,7 +261,7 @@ fn clocks_of_this_node(router: &Router) -> proto::ReportReply {
     }
 }
 
-/// Answers another member that gathers a report.
+/// Handles another member's request for this node's report.
 pub(crate) fn answer(cluster: &Cluster, body: Bytes) -> Result<Bytes, RemoteError> {
     let request = proto::ReportRequest::decode(body).map_err(method::malformed)?;
     let reply = if request.clock_only {
@@ -274,7 +275,7 @@ pub(crate) fn answer(cluster: &Cluster, body: Bytes) -> Result<Bytes, RemoteErro
     Ok(reply.encode_to_vec().into())
 }
 
-/// Asks every member for its report.
+/// Requests a report from every member.
 pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
     let router = &cluster.router;
     let dead = &cluster.state.health.dead();
@@ -362,7 +363,7 @@ fn add_reply(
             bytes_per_s: led.bytes_per_s,
             stored_bytes: led.stored_bytes,
         };
-        // A leader that was replaced may not know that yet: the later term wins.
+        // A deposed leader may still report itself as the leader. The highest term wins.
         let known = partitions.get(&PartitionId(led.partition));
         if known.is_none_or(|known| known.term < found.term) {
             partitions.insert(PartitionId(led.partition), found);
@@ -370,7 +371,7 @@ fn add_reply(
     }
     NodeReport {
         version: reply.version,
-        // A version that does not report it knows only the first format.
+        // A version that does not report its format supports only the first one.
         format: reply.format.max(1),
         clock_ahead_ms,
         clock_error_ms,
@@ -416,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_is_when_every_member_votes_and_nothing_changes() {
+    fn no_work_is_pending_only_when_all_members_vote_and_membership_is_settled() {
         assert_eq!(report(&[1, 2], true).unfinished(), None);
         for (report, what) in [
             (report(&[1], true), "n2 has not yet received its replica"),

@@ -1,21 +1,21 @@
-//! Why a node does not start.
+//! Errors that prevent a node from starting.
 
 use std::net::SocketAddr;
 
 use thiserror::Error;
 
-/// Why a node did not start. Each text says what to do.
+/// Why a node failed to start. Each message includes a remedy.
 #[derive(Debug, Error)]
 pub enum StartError {
     /// The data directory cannot be used.
     #[error("{0}")]
     DataDir(String),
-    /// The peers' address cannot be listened on.
+    /// Binding the peer address failed.
     #[error("cannot listen for peers on {address}: {error}")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The underlying error.
         error: std::io::Error,
     },
     /// The stores cannot be opened, for a reason other than damage.
@@ -26,13 +26,13 @@ pub enum StartError {
         "{0}. In a cluster, move the data directory aside and restart: the node rejoins as a new member and replicates its data from the other nodes. Restore a single node from a backup"
     )]
     Damaged(String),
-    /// The node was taken out of its cluster.
+    /// The node was removed from its cluster.
     #[error("{0}")]
     Removed(String),
     /// The directory belongs to a member at another address, or to a member that is already running.
     #[error("{0}")]
     Address(String),
-    /// The node could not be put together.
+    /// Startup failed for another reason.
     #[error("{0}")]
     Failed(String),
 }

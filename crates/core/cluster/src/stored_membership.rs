@@ -1,4 +1,4 @@
-//! What `node.json` stores about a node's cluster.
+//! The cluster membership that is stored in `node.json`.
 
 use std::collections::BTreeMap;
 
@@ -6,33 +6,33 @@ use levada_storage::{DataDir, NodeFile};
 use levada_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// What a node's directory holds of its cluster, in `node.json`.
+/// A node's stored cluster membership.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Membership {
-    /// How many partitions there are, the catalog included.
+    /// The number of partitions, including the catalog.
     pub partitions: u32,
-    /// Peer addresses by node number.
+    /// Peer addresses by node ID.
     pub members: BTreeMap<u64, String>,
     /// This node founded the cluster, and initializes each group that is not initialized yet.
     pub founder: bool,
-    /// This node joined an existing cluster: it has copies only of the partitions that the catalog gives it.
+    /// This node joined an existing cluster, so it has replicas only of the partitions that the catalog assigns to it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub joined: bool,
-    /// When the node was taken out of the cluster, in milliseconds since the epoch. It takes no part in it any more.
+    /// When the node was removed from the cluster, in milliseconds since the epoch. It never participates again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<u64>,
     /// The newest partition format that all initial members support. None if one of them predates 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initial_format: Option<u32>,
-    /// The addresses that an operator has changed, by node number.
+    /// The addresses that an operator has changed, by node ID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub moved: BTreeMap<u64, String>,
-    /// Set when the node was fenced. It never takes part with this data again.
+    /// Set when the node was fenced. It never participates with this data again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<Fenced>,
 }
 
-/// Why a node was fenced, and what the cluster lacks of its data.
+/// Why a node was fenced, and which of its data the cluster lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Fenced {
@@ -57,7 +57,7 @@ impl Membership {
         by_node(&self.moved)
     }
 
-    /// The cluster's number and the membership in a `node.json`, if its node belongs to a cluster.
+    /// Parses the cluster ID and the membership from `node.json`; `None` if the node has not joined a cluster.
     pub fn of(file: &NodeFile) -> Result<Option<(u64, Self)>, String> {
         let parse = |cluster| Ok((cluster, serde_json::from_str(&file.members)?));
         let parsed = file.cluster_id.map(parse).transpose();

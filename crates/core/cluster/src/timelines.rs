@@ -1,4 +1,4 @@
-//! Stores the timelines of this node and its peers in the log, and has the peers check this node at its start (ADR 83).
+//! Stores the timelines of this node and its peers in the log, and lets the peers verify this node at startup (ADR 83).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

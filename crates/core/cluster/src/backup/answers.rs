@@ -1,4 +1,4 @@
-//! Freezes partitions for another member that makes a backup and has no copy of them.
+//! Serves partition snapshots to a backup coordinator that has no replica of them.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::session::{close_session, open_here, read_session, seen_here};
 use crate::Cluster;
 use crate::operations::OperationError;
 
-/// Answers a member that makes a backup and has no copy of the partition.
+/// Handles a request from a backup coordinator that has no replica of the partition.
 pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Bytes, RemoteError> {
     let request = BackupRequest::decode(question.body).map_err(malformed)?;
     let (router, partition) = (&cluster.router, question.partition);

@@ -1,4 +1,4 @@
-//! What the maker of a backup gets of a partition.
+//! Captures the state of one partition for a backup.
 
 use std::sync::Arc;
 
@@ -12,22 +12,22 @@ use super::payloads::{Payloads, StoreOutage};
 use crate::Cluster;
 use crate::operations::OperationError;
 
-/// A partition that was frozen.
+/// A partition snapshot that was opened for a backup.
 #[derive(Clone, Debug)]
 pub struct Opened {
-    /// Its session, which the next requests name.
+    /// The session ID for subsequent requests.
     pub session: u32,
-    /// The last entry that it contains.
+    /// The index of the last log entry that the snapshot contains.
     pub applied_index: u64,
-    /// How many rows it has.
+    /// The number of rows.
     pub rows: usize,
-    /// How many blocks it has.
+    /// The number of blocks.
     pub blocks: usize,
-    /// The transfers that it has seen.
+    /// The partition's transfer watermarks.
     pub seen: Seen,
 }
 
-/// Some rows, then some blocks, encoded as a part of a snapshot.
+/// Rows followed by blocks, encoded as a `SnapshotPart`.
 #[derive(Clone, Debug)]
 pub struct Chunk(pub Bytes);
 
@@ -57,7 +57,7 @@ impl Capture {
             });
         }
         catch_up(&cluster.router, &group).await?;
-        // In this order, a concurrent transfer can only cause an unnecessary repetition.
+        // With the reads in this order, a concurrent transfer can only cause an unnecessary recapture.
         let applied = group.read(seen_in).applied;
         let point = group.cut_point(0);
         let seen = Seen {

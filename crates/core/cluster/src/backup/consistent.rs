@@ -1,5 +1,5 @@
-//! The fallback for clusters with a 0.2.0 node, which cannot take a cut: checks captures that are made one after the other.
-//! The captures of a cut report no transfers, so they pass in one round.
+//! The fallback for clusters with a 0.2.0 node, which cannot take a cut: checks that sequential captures are
+//! consistent. The captures of a cut report no transfers, so they need only one pass.
 //!
 //! A transfer is in its source's outbox until the destination has applied it. So if the destination is captured before
 //! a transfer and its source after it, both captures lack the transfer. Then the destination is captured again: a later
@@ -18,27 +18,27 @@ use super::files::BackupError;
 /// Printed for a backup that is not a consistent cut.
 pub const NO_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
 
-/// The first round of captures, and ten repetitions.
+/// The initial pass, and ten repetitions.
 const ROUNDS_MAX: usize = 11;
 /// After this many captures of the catalog, a backup completes with a warning, so that deployments cannot prevent backups.
 const CATALOG_CAPTURES_MAX: usize = 5;
 
-/// The transfers that a capture has seen, by partition.
+/// A capture's progress of transfers from and to other partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
-    /// By destination: the number through which transfers have left the outbox. The catalog has no outbox, and reports the
-    /// version of each partition's marker for function packages, which only 0.2.0 writes.
+    /// By destination: the sequence number up to which transfers have left the outbox. The catalog has no outbox, and
+    /// instead reports the version of each partition's marker for function packages, which only 0.2.0 writes.
     pub acknowledged: BTreeMap<u32, u64>,
-    /// By source: the number through which transfers were applied.
+    /// By source: the sequence number up to which transfers were applied.
     pub applied: BTreeMap<u32, u64>,
 }
 
 /// The latest capture of each partition.
 #[derive(Clone, Debug, Default)]
 pub struct Captures {
-    /// What had left the outboxes before the first capture: it was applied by then, and is in every capture.
+    /// The watermarks before the first capture. Transfers up to these were already applied, and are in every capture.
     before: BTreeMap<u32, Seen>,
-    /// For each partition the turn in which it was last captured, and what it has seen.
+    /// For each partition, the sequence number and the watermarks of its latest capture.
     taken: BTreeMap<u32, (u64, Seen)>,
     turn: u64,
     round: usize,
@@ -48,7 +48,7 @@ pub struct Captures {
 }
 
 impl Captures {
-    /// `before` is what each partition has seen before the first capture.
+    /// `before` has each partition's watermarks from before the first capture.
     pub fn new(before: BTreeMap<u32, Seen>) -> Self {
         Self {
             before,
@@ -82,14 +82,15 @@ impl Captures {
         self.round > 1
     }
 
-    /// Adds a capture of a partition, perhaps a repeated one.
+    /// Records a capture of a partition, replacing any earlier one.
     pub fn take(&mut self, partition: u32, seen: Seen) {
         self.turn += 1;
         self.outdated.remove(&partition);
         self.taken.insert(partition, (self.turn, seen));
     }
 
-    /// Adds a capture of the catalog. Returns whether the backup is complete; otherwise, continue with [`Self::next_round`].
+    /// Records a capture of the catalog. Returns whether the backup is complete; otherwise, continue with
+    /// [`Self::next_pass`].
     pub fn take_catalog(&mut self, seen: Seen, warn: &dyn Fn(&str)) -> bool {
         let before = self.before.entry(PartitionId::CATALOG.0).or_default();
         let has_changed =
@@ -106,12 +107,13 @@ impl Captures {
             );
             return true;
         }
-        // The new captures get their own repetitions.
+        // The new captures get a fresh budget of repetitions.
         self.round = 1;
         false
     }
 
-    /// Partitions whose capture may lack a transfer that its source no longer has: they have to be captured again.
+    /// The partitions that must be captured again, because their capture may lack a transfer that its source no longer
+    /// has.
     pub fn to_take_again(&self) -> BTreeSet<u32> {
         let mut again = BTreeSet::new();
         for (source, (source_turn, seen)) in &self.taken {
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_reference_repeats_its_partition_and_the_catalog() {
+    fn new_package_reference_recaptures_its_partition_and_the_catalog() {
         assert_eq!(back_up([7, 7, 7]), (vec![1, 2, 0], false));
         assert_eq!(back_up([8, 8, 8]), (vec![1, 2, 0, 2, 0], false));
     }
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transfer_between_two_captures_is_fetched_again() {
+    fn transfer_between_two_captures_recaptures_the_destination() {
         let mut captures = Captures::new(BTreeMap::from([(1, seen(&[(2, 4)], &[]))]));
         captures.take(2, seen(&[], &[(1, 4)]));
         captures.take(1, seen(&[(2, 5)], &[]));
@@ -194,13 +196,13 @@ mod tests {
     }
 
     #[test]
-    fn what_had_left_before_or_is_there_needs_nothing() {
-        // Numbers that no destination will ever see, as their queue was deleted.
+    fn no_recapture_for_old_transfers_or_a_later_destination_capture() {
+        // Transfers that the destination will never apply, because their queue was deleted.
         let mut captures = Captures::new(BTreeMap::from([(1, seen(&[(2, 9)], &[]))]));
         captures.take(2, seen(&[], &[(1, 4)]));
         captures.take(1, seen(&[(2, 9)], &[]));
         assert!(captures.to_take_again().is_empty());
-        // The destination was taken later than the source.
+        // The destination was captured after the source.
         let mut captures = Captures::default();
         captures.take(1, seen(&[(2, 9)], &[]));
         captures.take(2, seen(&[], &[]));

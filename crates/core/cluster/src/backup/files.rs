@@ -1,14 +1,14 @@
-//! The files of a backup, on a disk or wherever a [`Source`] finds them.
+//! The files of a full backup, in a directory or any other [`Source`].
 //!
 //! ```text
-//! manifest.json            what the backup holds, with the length and checksum of each file; written last
-//! partition-<n>.backup     frames, one after the other:
-//! frame                    { length u32, CRC32C of the part u32, a part of a snapshot (raft.proto) }
+//! manifest.json            the list of files, with their lengths and checksums; written last
+//! partition-<n>.backup     a sequence of frames:
+//! frame                    { length u32, CRC32C of the chunk u32, chunk: a SnapshotPart (raft.proto) }
 //! ```
 //!
-//! In an encrypted backup each part is sealed, and the manifest has the key, wrapped by a master key.
-//! Numbers are little endian. Rows come before blocks. A directory without a manifest is no backup. On a disk only
-//! their user can read the files, and a group if the directory was shared with it on purpose.
+//! In an encrypted backup, each chunk is encrypted, and the manifest has the data key, wrapped by a master key. Numbers
+//! are little endian. Rows come before blocks. A directory without a manifest is not a backup. On disk, only the owner
+//! can read the files, and also the group if the directory was explicitly shared with it.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write as _};
@@ -21,43 +21,43 @@ use levada_storage::{Seal, WrappedKey, private};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
-/// The format that this version writes; a newer one is refused.
+/// The format that this version writes. A newer one is rejected.
 pub(super) const FORMAT_VERSION: u32 = 1;
 /// The format of an encrypted backup.
 const ENCRYPTED_FORMAT_VERSION: u32 = 2;
-/// Limit of bytes in one frame: a chunk is full at 1 MiB, but its last block may make it longer.
+/// Maximum size of a frame. A chunk is closed at 1 MiB, but its last block can exceed that.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Limit of bytes in a manifest, which has some 200 for each partition.
+/// Maximum size of a manifest, which needs about 200 bytes per partition.
 const MANIFEST_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// The manifest's name.
+/// The manifest's file name.
 pub const MANIFEST_FILE: &str = "manifest.json";
 
-/// Why a backup cannot be written, read or restored. Each text says what to do.
+/// An error in writing, reading or restoring a backup. Each message includes a remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("{path}: {source}")]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// What is in the directory is not a whole backup.
+    /// The backup is incomplete or corrupt.
     #[error("the backup at {path} is incomplete or unreadable: {reason}; use another backup")]
     Damaged {
         /// The file or directory.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the damage.
         reason: String,
     },
-    /// It would overwrite something.
+    /// The destination is not empty.
     #[error("{0} is not empty and will not be overwritten; specify a new directory")]
     Occupied(PathBuf),
     /// The location, the node or the request is wrong, so a retry will not help.
     #[error("{0}")]
     Incompatible(String),
-    /// The backup could not be made or restored.
+    /// The backup or restore failed for another reason.
     #[error("{0}")]
     Failed(String),
 }
@@ -79,15 +79,15 @@ impl BackupError {
     }
 }
 
-/// Where a backup is read from.
+/// A directory or object store from which a backup is read.
 pub trait Source: Send + Sync {
-    /// The place as it is shown to people; names of files are appended to it.
+    /// The path or URL for messages. File names are appended to it.
     fn place(&self) -> PathBuf;
 
-    /// The bytes of a file. May block the thread.
+    /// Opens a file for reading. May block the thread.
     ///
     /// # Errors
-    /// [`io::ErrorKind::NotFound`] if there is none; else what the system or the store says.
+    /// [`io::ErrorKind::NotFound`] if the file does not exist; otherwise the error of the file system or object store.
     fn open(&self, file: &str) -> io::Result<Box<dyn Read + Send>>;
 }
 
@@ -101,20 +101,21 @@ impl Source for PathBuf {
     }
 }
 
-/// What a backup holds.
+/// Describes the contents of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// [`FORMAT_VERSION`] of the program that wrote it.
+    /// The format version: [`FORMAT_VERSION`] unless the backup is encrypted.
     pub format_version: u32,
-    /// The version of that program.
+    /// The version of Levada that wrote the backup.
     pub levada_version: String,
-    /// The cluster, in hexadecimal.
+    /// The cluster ID, in hexadecimal.
     pub cluster: String,
-    /// When the backup began, in milliseconds since the epoch: what was acknowledged before is in it.
+    /// When the backup started, in milliseconds since the epoch. It contains every write that was acknowledged before.
+    #[serde(rename = "began_ms")]
     pub began_ms: u64,
     /// Every partition, in order.
     pub partitions: Vec<FileSummary>,
-    /// The key with which the partitions are encrypted, if they are.
+    /// The wrapped data key, if the backup is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<WrappedKey>,
 }
@@ -126,7 +127,7 @@ pub struct FileSummary {
     pub partition: u32,
     /// The file's name.
     pub file: String,
-    /// The last entry that is contained.
+    /// The index of the last log entry that the file contains.
     pub applied_index: u64,
     /// Rows in the file.
     pub rows: usize,
@@ -145,7 +146,7 @@ pub struct FileSummary {
 }
 
 impl Manifest {
-    /// Of a backup that begins now. `encryption` is the key that its files are sealed with.
+    /// Creates the manifest of a new backup. `encryption` is the key with which its files are encrypted.
     pub fn new(cluster: String, began_ms: u64, encryption: Option<WrappedKey>) -> Self {
         Self {
             format_version: match encryption {
@@ -171,7 +172,7 @@ impl Manifest {
         first.is_some() && self.partitions.iter().all(|file| file.cut == first)
     }
 
-    /// What the manifest's file holds.
+    /// Serializes the manifest.
     pub fn to_json(&self) -> Result<Vec<u8>, BackupError> {
         serde_json::to_vec_pretty(self).map_err(|e| BackupError::Failed(e.to_string()))
     }
@@ -229,14 +230,15 @@ impl Manifest {
     }
 }
 
-/// Makes the frames of a partition's file, and counts what the manifest needs. The caller writes them.
+/// Encodes the frames of a partition's file, and accumulates its summary for the manifest. The caller writes the
+/// frames.
 pub struct Framer {
     summary: FileSummary,
     seal: Option<Arc<Seal>>,
 }
 
 impl Framer {
-    /// For a file of that name, which is encrypted with `seal` if there is one.
+    /// Starts the file named `file`, which is encrypted if `cipher` is set.
     pub fn new(file: String, partition: u32, applied_index: u64, seal: Option<Arc<Seal>>) -> Self {
         let summary = FileSummary {
             partition,
@@ -247,7 +249,7 @@ impl Framer {
         Self { summary, seal }
     }
 
-    /// Returns what to write of a part that the node gave: a header, and the part.
+    /// Encodes a chunk from the node. Returns the frame's header and body.
     pub fn frame(&mut self, part: Bytes) -> Result<([u8; 8], Bytes), BackupError> {
         let read = SnapshotPart::decode(part.clone()).map_err(|e| {
             BackupError::Failed(format!("failed to decode backup data from the node: {e}"))
@@ -280,13 +282,13 @@ impl Framer {
         Ok((header, part))
     }
 
-    /// The summary of all parts so far.
+    /// The summary of all chunks so far.
     pub fn summary(&self) -> &FileSummary {
         &self.summary
     }
 }
 
-/// What a part is sealed for: its partition, and where its frame begins in the file.
+/// The associated data for encrypting a chunk: its partition, and the offset of its frame in the file.
 fn place(written: &FileSummary) -> [u8; 12] {
     let mut place = [0; 12];
     place[..4].copy_from_slice(&written.partition.to_le_bytes());
@@ -294,7 +296,7 @@ fn place(written: &FileSummary) -> [u8; 12] {
     place
 }
 
-/// Writes one partition's file in a directory, part by part.
+/// Writes one partition's file to a directory, chunk by chunk.
 pub struct PartitionWriter {
     path: PathBuf,
     file: BufWriter<File>,
@@ -302,7 +304,7 @@ pub struct PartitionWriter {
 }
 
 impl PartitionWriter {
-    /// Creates the partition's file, or truncates the one that is there.
+    /// Creates the partition's file, or truncates an existing one.
     pub fn create(
         dir: &Path,
         partition: u32,
@@ -320,7 +322,7 @@ impl PartitionWriter {
         })
     }
 
-    /// Adds a part as the node gave it.
+    /// Appends a chunk from the node.
     pub fn add(&mut self, part: Bytes) -> Result<(), BackupError> {
         let (header, part) = self.framer.frame(part)?;
         let written = self.file.write_all(&header);
@@ -329,7 +331,7 @@ impl PartitionWriter {
             .map_err(BackupError::io(&self.path))
     }
 
-    /// The summary of all parts so far.
+    /// The summary of all chunks so far.
     pub fn summary(&self) -> &FileSummary {
         self.framer.summary()
     }
@@ -383,7 +385,7 @@ impl PartitionReader {
         })
     }
 
-    /// The next part; None at the end of a file that is whole.
+    /// The next chunk; `None` at the end of an intact file.
     pub(super) fn next(&mut self) -> Result<Option<SnapshotPart>, BackupError> {
         if self.found.bytes >= self.expected.bytes {
             if self.found == self.expected {
@@ -462,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_reads_back_and_any_flipped_byte_or_cut_is_found() {
+    fn file_round_trips_and_corruption_or_truncation_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = PartitionWriter::create(dir.path(), 3, 17, None).unwrap();
         writer.add(part("one").into()).unwrap();
@@ -478,12 +480,12 @@ mod tests {
             std::fs::write(&path, &bytes).unwrap();
             assert!(read_all(dir.path(), &summary).is_err(), "byte {at}");
             std::fs::write(&path, &whole[..at]).unwrap();
-            assert!(read_all(dir.path(), &summary).is_err(), "cut at {at}");
+            assert!(read_all(dir.path(), &summary).is_err(), "truncated at {at}");
         }
     }
 
     #[test]
-    fn an_encrypted_file_opens_with_its_key_alone() {
+    fn encrypted_file_is_readable_only_with_its_key() {
         let dir = tempfile::tempdir().unwrap();
         let seal = |byte| Some(Arc::new(Seal::new(&[byte; 32])));
         let mut writer = PartitionWriter::create(dir.path(), 3, 17, seal(1)).unwrap();
@@ -502,7 +504,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_else_reads_a_backup() {
+    fn backup_files_are_readable_only_by_their_owner() {
         use std::os::unix::fs::PermissionsExt as _;
 
         let dir = tempfile::tempdir().unwrap();
@@ -518,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_must_be_there_of_a_known_format_and_name_every_partition() {
+    fn manifest_must_exist_have_a_known_format_and_list_every_partition() {
         let dir = tempfile::tempdir().unwrap();
         let error = Manifest::read(&dir.path().to_owned()).unwrap_err();
         assert!(error.to_string().contains("manifest.json"), "{error}");
@@ -526,7 +528,10 @@ mod tests {
         manifest.partitions = vec![FileSummary::default()];
         manifest.write(dir.path()).unwrap();
         assert_eq!(Manifest::read(&dir.path().to_owned()).unwrap(), manifest);
-        assert!(manifest.write(dir.path()).is_err(), "never over another");
+        assert!(
+            manifest.write(dir.path()).is_err(),
+            "a manifest is never overwritten"
+        );
         for change in [
             |m: &mut Manifest| m.format_version = 9,
             |m: &mut Manifest| m.partitions[0].partition = 1,

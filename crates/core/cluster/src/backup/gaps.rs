@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::payloads::gap_reason;
 
-/// Gaps that are described individually. An outage of the store can cause millions.
+/// Maximum number of gaps that are described individually. An outage of the store can cause millions.
 const REASONS_MAX: usize = 5;
 
 /// Counts the gaps among the payloads of one partition.

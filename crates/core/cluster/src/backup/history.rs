@@ -55,6 +55,7 @@ pub struct Completion {
 #[derive(Serialize, Deserialize)]
 struct Stored {
     /// In cluster time.
+    #[serde(rename = "began_ms")]
     began_ms: u64,
     interval_ms: Option<u64>,
     #[serde(default)]

@@ -1,4 +1,4 @@
-//! Backups of a live cluster, and directories made from them.
+//! Backups of a running cluster, and restores into a new data directory.
 //!
 //! A backup is the state of all partitions at one instant (`cut`). Each partition is read from the replica of the node
 //! that receives the request, or from its leader if that node has none.

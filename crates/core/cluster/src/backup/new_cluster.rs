@@ -30,7 +30,7 @@ const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A cluster that is being created.
 pub(super) struct NewCluster {
-    /// Its id.
+    /// The new cluster's ID.
     pub(super) cluster: u64,
     /// The work directory. Temporary files in it are deleted at the end.
     pub(super) dir: PathBuf,
@@ -219,7 +219,7 @@ fn expect_free(to: &Path) -> Result<bool, BackupError> {
     Ok(true)
 }
 
-/// Makes the new node the only member, by the catalog's own commands.
+/// Makes the new node the only member, by applying ordinary catalog commands.
 fn make_only_member(state: &mut Partition, new: &NewCluster) {
     let Some(catalog) = state.catalog() else {
         return;

@@ -25,7 +25,7 @@ pub struct Target<'a> {
     pub dir: &'a Path,
     /// The node's address for its peers; empty for a standalone node.
     pub peers_address: &'a str,
-    /// Decrypt the backup, and encrypt the new directory.
+    /// The master keys, which decrypt the backup and encrypt the new directory.
     pub keys: Option<&'a MasterKeys>,
     /// Receives tiered data, which is otherwise restored to the directory. Needs a Tokio runtime.
     pub tier: Option<Arc<dyn TierStore>>,
@@ -48,7 +48,7 @@ pub struct Restored {
     pub gaps: u64,
     /// The number of blobs, such as schedules and S3 objects, that changed during the backup and whose data it lacks.
     pub lost_blobs: u64,
-    /// When the backup began, in milliseconds since the epoch.
+    /// When the backup started, in milliseconds since the epoch.
     pub began_ms: u64,
 }
 

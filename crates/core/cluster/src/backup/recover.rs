@@ -128,7 +128,7 @@ fn common_cluster(dirs: &[OfflineDir]) -> Result<(u64, u32), BackupError> {
     Ok((cluster, partitions))
 }
 
-/// A store aborts the process when a write fails, so a full disk must be noticed earlier.
+/// A store aborts the process when a write fails, so a full disk must be detected earlier.
 fn expect_space(dir: &Path) -> Result<(), BackupError> {
     if Space::of(dir).map_err(BackupError::io(dir))?.free_bytes
         < levada_router::FREE_SPACE_RESERVE_BYTES
@@ -264,7 +264,7 @@ impl Recovery<'_> {
         Ok(warnings.collect())
     }
 
-    /// A stored block results from committed entries, so the copies on survivors differ only in deleted messages.
+    /// A stored block results from committed entries, so its versions on the survivors differ only in deleted messages.
     fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
         let mut failure = BlockError::Missing(id);
         for survivor in &self.survivors {

@@ -28,21 +28,21 @@ pub struct Recovered {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Origin {
-    /// It led the partition.
+    /// The replica was the leader.
     Leader,
-    /// It did not, and may have lagged.
+    /// The replica was a follower, and may have lagged.
     Follower,
     /// No survivor has a readable replica.
     #[default]
     Missing,
 }
 
-/// One partition.
+/// The recovery result of one partition.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct RecoveredPartition {
-    /// Its number.
+    /// The partition's ID.
     pub partition: u32,
-    /// The kind of replica that it came from.
+    /// The role of the replica that it was recovered from.
     pub replica: Origin,
     /// The directory of that replica.
     pub source: Option<String>,

@@ -1,5 +1,5 @@
-//! Captures partitions of which this node, which makes a backup, has no copy: their leaders freeze them, and this node
-//! passes on what they hold.
+//! Captures partitions of which the backup coordinator has no replica. Their leaders take the snapshots, and the
+//! coordinator relays the data.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::Seen;
 use super::capture::{Chunk, Opened};
 use crate::operations::OperationError;
 
-/// Time-out of one request. A leader may have to write much to its disk first.
+/// Timeout of one request. A leader may first have to flush a lot of data to disk.
 const ASK_TIMEOUT: Duration = Duration::from_secs(50);
 
 async fn ask(
@@ -100,7 +100,7 @@ pub(super) async fn read(
 
 pub(super) async fn close(router: &Router, node: NodeId, partition: PartitionId, session: u32) {
     let kind = Kind::Close(proto::BackupClose { session });
-    // If it fails, the session ends by itself.
+    // If the request fails, the session expires by itself.
     let _ = ask(router, node, partition, kind).await;
 }
 

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_restored_over_anything_or_from_nothing() {
+    fn restore_rejects_incomplete_backup_and_non_empty_target() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("backup"), dir.path().join("data"));
         std::fs::create_dir(&from).unwrap();
@@ -80,7 +80,7 @@ mod tests {
         let elsewhere = dir.path().join("other");
         assert!(restore(&from, &elsewhere).is_err(), "a file is missing");
         assert!(!elsewhere.exists());
-        // A volume, with what its file system has in its root and what an interrupted restore has left.
+        // A mounted volume, with `lost+found` and the work directory of an interrupted restore.
         let volume = tempfile::tempdir().unwrap();
         std::fs::create_dir(volume.path().join("lost+found")).unwrap();
         std::fs::create_dir(volume.path().join(WORK_DIR)).unwrap();

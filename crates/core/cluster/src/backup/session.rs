@@ -1,4 +1,4 @@
-//! Partitions that are frozen at this node while the maker of a backup fetches them.
+//! The sessions of a full backup, each of which holds a partition snapshot while the client fetches it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use super::{Seen, cut, remote};
 use crate::Cluster;
 use crate::operations::{OperationError, Operator};
 
-/// A chunk is full when it has gathered this many bytes.
+/// A chunk is closed once it has this many bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 impl Operator {
-    /// The transfers that every partition has seen by now.
+    /// The current transfer watermarks of every partition.
     #[boxed]
     pub async fn backup_begin(&self) -> Result<BTreeMap<u32, Seen>, OperationError> {
         let mut all = BTreeMap::new();
@@ -40,7 +40,8 @@ impl Operator {
         Ok(cut::take(&self.cluster, id).await?.then_some(id))
     }
 
-    /// Takes a cut for a 0.2.0 client, whose requests name none. Concurrent ones cannot be told apart, so they get no cut.
+    /// Takes a cut for a 0.2.0 client, whose requests have no cut ID. Concurrent clients cannot be distinguished, so
+    /// they get no cut.
     #[boxed]
     pub async fn backup_implicit_cut(&self) -> Result<(), OperationError> {
         let (cut, state) = (self.backup_cut().await?, &self.cluster.state);
@@ -53,7 +54,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Freezes a partition in its state at `cut`. The default is the implicit cut, or else the current state.
+    /// Opens a snapshot of a partition at `cut`. The default is the implicit cut, or else the current state.
     #[boxed]
     pub async fn backup_open(
         &self,
@@ -92,7 +93,7 @@ impl Operator {
         Ok(opened)
     }
 
-    /// The next chunk of a frozen partition, after its first `rows_from` rows and `blocks_from` blocks.
+    /// The next chunk of a snapshot, after its first `rows_from` rows and `blocks_from` blocks.
     #[boxed]
     pub async fn backup_read(
         &self,
@@ -103,7 +104,7 @@ impl Operator {
         read_session(&self.cluster, session, rows_from, blocks_from).await
     }
 
-    /// Ends a session and drops its frozen partition.
+    /// Ends a session and drops its snapshot.
     #[boxed]
     pub async fn backup_close(&self, session: u32) {
         close_session(&self.cluster, session).await;
@@ -116,13 +117,13 @@ fn too_many() -> OperationError {
     ))
 }
 
-/// The transfers that the copy here has seen by now.
+/// The current transfer watermarks of the local replica.
 pub(super) async fn seen_here(router: &Router, group: &Group) -> Result<Seen, OperationError> {
     catch_up(router, group).await?;
     Ok(group.read(seen_in))
 }
 
-/// Freezes the copy here and opens a session for it.
+/// Takes a snapshot of the local replica, and opens a session for it.
 pub(super) async fn open_here(
     cluster: &Cluster,
     group: Arc<Group>,
@@ -163,14 +164,14 @@ pub(super) async fn open_here(
     })
 }
 
-/// Ends a session, at whichever member the partition is frozen.
+/// Ends a session, including its counterpart on another member if the snapshot is there.
 pub(super) async fn close_session(cluster: &Cluster, session: u32) {
     if let Some((partition, Held::At(node, number))) = cluster.state.backups.close(session) {
         remote::close(&cluster.router, node, partition, number).await;
     }
 }
 
-/// The next chunk of a frozen partition, from whichever member it is frozen at.
+/// Reads the next chunk of a snapshot, from this node or from the member that holds it.
 pub(super) async fn read_session(
     cluster: &Cluster,
     session: u32,

@@ -9,12 +9,12 @@ use levada_types::{NodeId, PartitionId};
 
 use super::payloads::Payloads;
 
-/// Limit of partitions that are frozen at one time: each holds its rows in memory.
+/// Maximum number of concurrent sessions. Each holds a partition's rows in memory.
 pub(super) const SESSIONS_MAX: usize = 4;
 /// A session without requests for this long is dropped.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// The frozen partitions.
+/// The open sessions.
 #[derive(Default)]
 pub(crate) struct Sessions(Mutex<Table>);
 
@@ -33,11 +33,11 @@ struct Session {
     used: Instant,
 }
 
-/// Where the frozen partition is.
+/// The location of a session's snapshot.
 #[derive(Clone)]
 pub(super) enum Held {
     Here(Arc<Frozen>, Arc<Payloads>),
-    /// At another member, with that member's session number.
+    /// On another member, with that member's session ID.
     At(NodeId, u32),
 }
 

@@ -1,8 +1,8 @@
 //! Finds the state that all partitions had at one instant (ADR 16).
 //!
-//! Each leader reports its commit index twice, and the second round starts after the first has ended. If no index has
-//! changed, all partitions were at those indexes between the rounds. Leaders pause their writes meanwhile so that this
-//! succeeds under load, but the result does not depend on the pause, which expires by itself.
+//! Each leader reports its commit index twice, and the second phase starts after the first has ended. If no index has
+//! changed, all partitions were at those indexes between the phases. Leaders pause their writes meanwhile so that this
+//! succeeds under load, but correctness does not depend on the pause, which expires by itself.
 
 mod peer;
 mod registry;

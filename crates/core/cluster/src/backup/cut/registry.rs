@@ -11,7 +11,8 @@ use tokio::time::Instant;
 use crate::backup::payloads::StoreOutage;
 use crate::operations::OperationError;
 
-/// Cuts on one node. The least recently used one is evicted, so that a killed command cannot block its successor.
+/// Maximum number of cuts on a node. The least recently used one is evicted, so that a killed command cannot block its
+/// successor.
 const CUTS_MAX: usize = 4;
 /// The coordinator releases a cut after this time without a request, which allows for a slow upload.
 const IDLE_MAX: Duration = Duration::from_secs(300);

@@ -1,4 +1,4 @@
-//! The command's requests to a node.
+//! The requests that the `levada backup` command sends to a node.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ use super::image::{chunk_length, chunks};
 use super::protocol::{Fetch, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
 use crate::backup::BackupError;
 
-/// Ranges or payloads in one request.
+/// Maximum number of ranges or payloads in one request.
 const BATCH_MAX: usize = 1_024;
 
 /// A node's admin API.

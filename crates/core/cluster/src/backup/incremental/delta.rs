@@ -1,7 +1,7 @@
 //! Byte-level differences between two versions of a partition's state.
 //!
-//! Table items and queue indexes change in scattered places of a few bytes, so storing changed chunks would store most
-//! of the state again. Matches are compared byte by byte: no input can cause a false match.
+//! Table items and queue indexes change in scattered runs of a few bytes, so storing changed chunks would store most of
+//! the state again. Matches are compared byte by byte: no input can cause a false match.
 //!
 //! A result is never longer than its base plus the delta's literal bytes, so a chain of deltas cannot expand beyond its
 //! stored size.

@@ -24,9 +24,9 @@ use crate::backup::payloads::Payloads;
 use crate::backup::{cut, remote};
 use crate::operations::{OperationError, Operator};
 
-/// Runs that a node remembers. The least recently used one is evicted.
+/// Maximum number of runs on a node. The least recently used one is evicted.
 const RUNS_MAX: usize = 1_024;
-/// Snapshots on a node. Eviction, unlike rejection, lets no killed command block its successor.
+/// Maximum number of snapshots on a node. The oldest is evicted, so that a killed command cannot block its successor.
 const SNAPSHOTS_MAX: usize = 4;
 /// The snapshot of an idle run is released after this time, which allows for a slow upload.
 const IDLE_MAX: Duration = Duration::from_secs(300);

@@ -13,12 +13,12 @@ use crate::backup::BackupError;
 
 /// A pack is closed once it has this size.
 pub(super) const PACK_BYTES: usize = 16 << 20;
-/// Closed packs that are uploaded together.
+/// Maximum number of closed packs that are uploaded together.
 const UPLOADS_MAX: usize = 2;
 /// Packs with fewer referenced bytes are merged, once there are more than [`SMALL_PACKS_MAX`].
 const SMALL_PACK_BYTES: u64 = 4 << 20;
 const SMALL_PACKS_MAX: usize = 64;
-/// The referenced bytes that one backup rewrites.
+/// Maximum number of referenced bytes that one backup rewrites.
 const COMPACTION_BYTES_MAX: u64 = 32 << 20;
 
 /// Referenced bytes by pack.

@@ -65,6 +65,7 @@ pub(super) struct Opened {
     /// The snapshot contains at least the entries up to this one.
     pub(super) applied_index: u64,
     pub(super) partition_count: usize,
+    #[serde(rename = "seen")]
     pub(super) seen: Seen,
     #[serde(default)]
     pub(super) has_cut: bool,

@@ -24,6 +24,7 @@ pub struct Listed {
     /// The value for `levada restore --backup`.
     pub id: String,
     /// When it started, in milliseconds since the epoch; absent if its manifest is unreadable.
+    #[serde(rename = "began_ms")]
     pub began_ms: Option<u64>,
     /// The size of the objects that it needs.
     pub bytes: Option<u64>,

@@ -29,9 +29,9 @@ const PACKS: &str = "packs";
 pub(super) const TEMPORARY: &str = ".tmp";
 /// Enough for two million packs.
 const MANIFEST_BYTES_MAX: u64 = 64 << 20;
-/// Deletions after one backup, so that a backlog of garbage does not delay the next one.
+/// Maximum number of deletions after one backup, so that a backlog of garbage does not delay the next backup.
 const DELETIONS_MAX: usize = 1_000;
-/// Concurrent requests to the store.
+/// Maximum number of concurrent requests to the store.
 const REQUESTS_MAX: usize = 8;
 
 /// A directory or bucket prefix. All methods block the thread.
@@ -284,7 +284,7 @@ fn manifest_ids(objects: &BTreeMap<String, u64>) -> BTreeSet<u64> {
 mod tests {
     use super::*;
 
-    /// A manifest whose packs are given as (uploading backup, ID). Uploads its own.
+    /// Returns a manifest whose packs are given as (uploading backup, pack ID), and uploads the packs of backup `id`.
     fn prepare(set: Set<'_>, id: u64, oldest: u64, packs: &[(u64, u64)]) -> Manifest {
         let mut manifest = Manifest {
             id,
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_collection_spares_retained_backups_and_uploads_in_flight() {
+    fn garbage_collection_preserves_retained_backups_and_uploads_in_flight() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
         let set = Set(&store);
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suspended_writer_neither_succeeds_nor_deletes() {
+    fn suspended_writer_neither_commits_nor_deletes() {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().to_owned();
         let set = Set(&store);

@@ -23,7 +23,7 @@ use crate::backup::{BackupError, Captures, Gaps, NO_CUT_WARNING};
 
 /// One hour of backups at the default interval.
 const KEEP_DEFAULT: u32 = 240;
-/// Attempts of one backup that starts over because of another writer, damage or a change of the cluster.
+/// Maximum number of attempts for a backup that restarts because of another writer, damage or a change of the cluster.
 const ATTEMPTS_MAX: usize = 5;
 
 /// A writer's settings.

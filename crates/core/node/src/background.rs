@@ -23,22 +23,22 @@ use crate::node::Node;
 use crate::options::{NodeOptions, RepairOptions};
 use crate::readiness::{Readiness, missing_replicas};
 
-/// Limit of bytes of proposals after the last checkpoints, of all partitions together: about what a restart replays.
+/// Maximum bytes of proposals since the last checkpoints, summed over all partitions: roughly what a restart replays.
 const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
 /// A partition with anything to replay is checkpointed this often, so that the log can be purged.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
-/// How often it is checked whether checkpoints are due.
+/// Interval at which to check whether checkpoints are due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often the log is asked whose entries are in its way. At full load it begins a file in this time, and after nine
-/// files it copies those entries.
+/// Interval at which to check which partitions' entries prevent the deletion of log files. At full load, the log starts
+/// a new file in this time, and after nine files it rewrites those entries.
 const RELEASE_EVERY: Duration = Duration::from_millis(250);
-/// Pause between two attempts to catch up with a partition's leader after a start.
+/// Maximum delay between two attempts to catch up with a partition's leader after startup.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
-/// The first pause is short, because a single node elects itself within milliseconds.
+/// The first delay is short, because a single node elects itself within milliseconds.
 const CATCH_UP_PAUSE_MIN: Duration = Duration::from_millis(2);
 /// The interval at which the node checks its own readiness.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which the node checks whether diverged data is still there.
+/// The interval at which the node checks whether diverged data still exists.
 const DIVERGED_DATA_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts all tasks.
@@ -135,7 +135,7 @@ async fn check_readiness((cluster, readiness): (Cluster, Readiness)) {
     }
 }
 
-/// Ends when there is no such data, because it appears only at a start.
+/// Returns when there is no diverged data, because such data appears only at startup.
 async fn watch_diverged_data((cluster, blocking): (Cluster, Blocking)) {
     loop {
         let cluster = cluster.clone();
@@ -151,12 +151,12 @@ async fn beat(router: Router) {
     router.replicas().beat().await;
 }
 
-/// Sets `caught_up` when this node holds what the others had acknowledged when it started: until then no other node
-/// should be stopped for an upgrade.
+/// Sets `caught_up` once this node has every entry that was acknowledged before it started. Until then, a rolling
+/// upgrade must not stop another node.
 async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOptions) {
     let mut pause = CATCH_UP_PAUSE_MIN;
-    // One partition after the other: each request costs its leader a round trip to the other members, which may be
-    // busy. A node without a copy waits for that first; the group's voters and learners show when it has one.
+    // Partitions catch up sequentially, because each request costs the leader a round trip to members that may be busy.
+    // A node first waits until the group lists it as a voter or learner.
     for route in router.routes() {
         while let Some(group) = route.group() {
             let status = group.status();
@@ -179,8 +179,7 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
     caught_up.store(true, Ordering::Relaxed);
 }
 
-/// Writes checkpoints when a restart would have much to replay, or when old entries keep the log's files from being
-/// deleted.
+/// Writes checkpoints when a restart would have much to replay, or when old entries prevent the deletion of log files.
 async fn checkpoint(router: Router) {
     let mut last = tokio::time::Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! What a node gets from where it runs: clock, network, disk. The simulator provides its own.
+//! A node's injected dependencies: clock, network and disk. The simulator provides its own.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use levada_storage::{
 
 use crate::start_phase::StartPhase;
 
-/// Parts of the errors by which raft-engine and sled report that their lock is held.
+/// Substrings of the errors with which raft-engine and sled report that their lock is held.
 const LOCKED: [&str; 2] = ["Failed to lock file", "could not acquire lock"];
-/// Attempts to get a lock, which take 10 s in all.
+/// Maximum number of attempts to acquire a lock, which take 10 s in total.
 pub(crate) const LOCK_TRIES_MAX: u32 = 200;
-/// Pause between two attempts.
+/// Delay between two attempts.
 pub(crate) const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
 /// The stores of one data directory.
@@ -33,16 +33,16 @@ pub struct Stores {
     pub checkpoints: Arc<CheckpointStore>,
 }
 
-/// Where the directories of a node's stores are.
+/// The directories of a node's stores, and their cipher.
 #[derive(Clone, Debug)]
 pub struct StorePaths {
-    /// The log's.
+    /// The directory of the Raft log.
     pub log: std::path::PathBuf,
-    /// The blocks'.
+    /// The directory of the block store.
     pub blocks: std::path::PathBuf,
-    /// The checkpoints'.
+    /// The directory of the checkpoint store.
     pub checkpoints: std::path::PathBuf,
-    /// What all of them are encrypted with, if they are.
+    /// The cipher of all stores, if they are encrypted.
     pub seal: Option<Arc<Seal>>,
 }
 
@@ -60,18 +60,18 @@ impl StorePaths {
 /// Opens a node's stores. Called on a thread that may block.
 pub type OpenStores = dyn Fn(&StorePaths) -> Result<Stores, StartError> + Send + Sync;
 
-/// Where a node runs. The default is the machine of the process.
+/// A node's injected dependencies. The default uses the real clock, network and disk.
 #[derive(Clone)]
 pub struct Environment {
-    /// Its wall clock, and the threads for blocking work.
+    /// The wall clock, and the threads for blocking work.
     pub host: Host,
-    /// How its peers are reached; None for TCP.
+    /// The transport to peers; `None` for TCP.
     pub transport: Option<Arc<dyn Transport>>,
-    /// How its stores are opened.
+    /// Opens the stores.
     pub open_stores: Arc<OpenStores>,
-    /// Asks how much free space its disk has.
+    /// Returns the free disk space.
     pub space: Arc<AskSpace>,
-    /// Under which keys its directory is encrypted, if it is.
+    /// The master keys, if the data directory is encrypted.
     pub master_keys: Option<MasterKeys>,
     /// The object store and settings of tiered storage, if it is enabled.
     pub tier: Option<TierOptions>,
@@ -163,7 +163,7 @@ fn open_when_free<T, E: std::fmt::Display>(
                 }
             }
         }
-        // Nothing announces that a file's lock is free.
+        // There is no notification when a file lock is released, so poll.
         std::thread::sleep(LOCK_PAUSE);
     }
     Err(StartError::DataDir(format!(

@@ -1,4 +1,4 @@
-//! A node's figures for its metrics page.
+//! A node's statistics for its metrics endpoint.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -8,14 +8,14 @@ use levada_types::QueueId;
 
 use crate::Node;
 
-/// Figures for the metrics page.
+/// A node's statistics for its metrics endpoint.
 #[derive(Clone, Debug, Default)]
 pub struct NodeStats {
-    /// Queues with parts that this node leads: counts of those parts and the age in milliseconds of
-    /// the oldest message that can be received.
+    /// For each queue, over the partitions that this node leads: the message counts, and the age in milliseconds of the
+    /// oldest message that can be received.
     pub queues: Vec<(QueueId, QueueCounts, u64)>,
-    /// Queues on streams with shards that this node leads: how many records of those expired before they were
-    /// acknowledged.
+    /// For each queue on a stream, over the shards that this node leads: the number of records that expired before they
+    /// were acknowledged.
     pub expired_in_stream_queues: BTreeMap<QueueId, u64>,
     /// How far the wall clock is ahead of cluster time, in milliseconds.
     pub clock_offset_ms: i64,
@@ -31,15 +31,14 @@ pub struct NodeStats {
     pub fsyncs: u64,
     /// Microseconds spent in those syncs.
     pub fsync_micros_sum: u64,
-    /// Proposals that were committed here since the start, and the sum of their latencies in
-    /// microseconds.
+    /// The number of proposals that were committed on this node since it started.
     pub commits: u64,
-    /// See `commits`.
+    /// The sum of their latencies, in microseconds.
     pub commit_micros_sum: u64,
 }
 
 impl Node {
-    /// Figures for the metrics page.
+    /// Collects the statistics for the metrics endpoint.
     pub fn stats(&self) -> NodeStats {
         let mut queues = BTreeMap::new();
         let mut expired_in_stream_queues = BTreeMap::new();

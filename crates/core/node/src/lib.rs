@@ -1,7 +1,7 @@
-//! One node: opens its stores, puts its router, broker and cluster handle together, and answers its peers.
+//! One node: opens its stores, assembles its router, broker and cluster handle, and handles requests from its peers.
 //!
-//! It makes no decisions of its own. [`Node::start`] is the entry point; `background` lists the tasks that run as long
-//! as the node does.
+//! This crate only wires components together. [`Node::start`] is the entry point; `background` lists the tasks that run
+//! for the node's lifetime.
 
 mod background;
 mod environment;

@@ -1,5 +1,5 @@
-//! Tests what an operator sees of messages whose block is lost: they are shown as unreadable, and the others as usual.
-//! The test is in this crate as it needs a node's own disk.
+//! Tests that a peek shows the messages of a lost block as unreadable, and the others as usual. The test is in this
+//! crate because it needs access to a node's block store.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,11 +27,11 @@ async fn alone(dir: &Path) -> (Node, Arc<Queue>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_in_a_lost_block_is_told_as_lost_and_the_rest_is_shown() {
+async fn peek_reports_messages_of_a_lost_block_as_unreadable_and_returns_the_rest() {
     let dir = tempfile::tempdir().unwrap();
     let (node, queue) = alone(dir.path()).await;
     let broker = node.broker();
-    // More than a log keeps in memory.
+    // More data than a queue's log retains in memory.
     for n in 0..30 {
         let message = NewMessage {
             message_id: vec![n; 16].into(),

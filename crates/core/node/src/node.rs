@@ -1,4 +1,4 @@
-//! One node of a cluster, from its data directory to the broker that it offers.
+//! The handle of a running node: startup, health checks, access to its broker, and shutdown.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub struct Node {
     pub(crate) is_first_run: bool,
 }
 
-/// What the node keeps on its disk.
+/// The node's on-disk stores.
 pub(crate) struct Storage {
     pub(crate) log: Arc<LogStore>,
     pub(crate) blocks: Arc<BlockStore>,
@@ -43,7 +43,7 @@ impl Node {
         Self::start_in(Environment::default(), options).await
     }
 
-    /// As [`Node::start`], in another environment than this process's machine.
+    /// Like [`Node::start`], with injected dependencies.
     #[boxed]
     pub async fn start_in(
         environment: Environment,
@@ -57,7 +57,7 @@ impl Node {
         self.router.replicas()
     }
 
-    /// Whether this process took part in creating its cluster. It then has not replaced an earlier process.
+    /// Whether this process participated in creating its cluster, in which case it has not replaced an earlier process.
     pub const fn is_first_run(&self) -> bool {
         self.is_first_run
     }
@@ -92,8 +92,8 @@ impl Node {
         Operator::new(self.cluster.clone(), self.bootstrap.clone())
     }
 
-    /// Resolves with a text for the operator when the node was taken out of its cluster. The node has stored that and
-    /// should be shut down.
+    /// Resolves with a message for the operator once the node was removed from its cluster and has stored that fact.
+    /// The node should then be shut down.
     pub fn removed(&self) -> impl Future<Output = String> + Send + 'static {
         self.cluster.removed()
     }
@@ -111,10 +111,12 @@ impl Node {
         }
     }
 
-    /// Whether clients can be served, and another node could be lost together with its disk. Else why not.
+    /// Checks that the node can serve clients, and that the cluster could lose another node with its disk. The error
+    /// gives the reason why not.
     pub fn ready(&self) -> Result<(), String> {
         let result = self.readiness.ready();
-        // The other members must not hear of an earlier failure after a caller has seen a success.
+        // Record the result now, so that other members do not report an earlier failure after a caller has seen a
+        // success.
         self.cluster.record_readiness(result.clone());
         result
     }
@@ -143,7 +145,8 @@ impl Node {
         }
     }
 
-    /// Stops the services' workers from taking new work, and waits for the work in flight. The node keeps serving requests.
+    /// Stops the services' workers from taking new work, and waits for the work in flight. The node continues to serve
+    /// requests.
     pub fn finish_work(&self) -> impl Future<Output = ()> + Send + use<> {
         let (broker, router) = (self.broker(), self.router.clone());
         async move {
@@ -157,7 +160,7 @@ impl Node {
         }
     }
 
-    /// Transfers leadership to other nodes, then stops. What was acknowledged is on disk already.
+    /// Transfers leadership to other nodes, then stops. Acknowledged writes are already on disk.
     #[boxed]
     pub async fn shutdown(self) {
         self.router.leave();

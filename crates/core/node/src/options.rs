@@ -1,4 +1,4 @@
-//! What a node is started with.
+//! A node's startup options.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,22 +7,22 @@ use std::time::Duration;
 use levada_broker::ScrubOptions;
 use levada_engine::proto::ValueWrite;
 
-/// What a node is started with.
+/// A node's startup options.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
-    /// Its data directory.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// Where it listens for its peers; None for a single node.
+    /// The address on which to listen for peers; `None` for a single node.
     pub peers_listen: Option<SocketAddr>,
-    /// The addresses of all first members, this node's among them; empty for a single node.
+    /// The addresses of all initial members, including this node; empty for a single node.
     pub members: Vec<String>,
-    /// Its own address as it stands in `members`.
+    /// This node's address, exactly as it appears in `members`.
     pub peers_address: String,
-    /// Its HTTP address, for people who look at the cluster's status.
+    /// The HTTP address, which is shown in the cluster's status.
     pub http_address: String,
-    /// Its zone, such as a rack or a site, whose nodes may fail together; empty if not configured.
+    /// The zone (failure domain), such as a rack or a site; empty if not configured.
     pub zone: String,
-    /// Number of partitions, if this node makes a new cluster.
+    /// The number of partitions, if this node creates a new cluster.
     pub partitions: u32,
     /// The catalog values that a new cluster is created with.
     pub initial_values: Vec<ValueWrite>,
@@ -59,7 +59,7 @@ impl RepairOptions {
 }
 
 impl NodeOptions {
-    /// Those of a node without peers, zone or HTTP address.
+    /// The options of a node without peers, zone or HTTP address.
     pub fn alone(data_dir: impl Into<PathBuf>, partitions: u32) -> Self {
         Self {
             data_dir: data_dir.into(),

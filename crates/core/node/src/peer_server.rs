@@ -1,4 +1,4 @@
-//! Answers requests and streams of this node's peers.
+//! Handles requests and streams from this node's peers.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,8 +12,8 @@ use levada_router::{Question, Router};
 use levada_rpc::{Caller, PeerHandler, Peers, RemoteError, StreamReceiver, StreamSender};
 use levada_types::PartitionId;
 
-/// Answers peers. Until the node belongs to a cluster, `router` is empty and only the methods that form a cluster are
-/// answered.
+/// Dispatches peer requests. Until the node belongs to a cluster, `router` is empty and only the bootstrap methods are
+/// served.
 pub(crate) struct Handler {
     pub(crate) bootstrap: Arc<Bootstrap>,
     pub(crate) peers: Peers,
@@ -27,7 +27,7 @@ impl Handler {
             .get()
             .ok_or_else(|| RemoteError::new(NOT_A_MEMBER, "this node is starting"))?;
         let cluster = router.members().cluster();
-        // 0: the caller opened its links before it was adopted; its node id is checked by Raft.
+        // Cluster ID 0 means that the caller connected before it was adopted. Raft checks its node ID.
         if from.cluster != 0 && from.cluster != cluster {
             let message = format!(
                 "this node belongs to cluster {cluster:016x}, not {:016x}",

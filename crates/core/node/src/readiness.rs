@@ -44,16 +44,17 @@ impl Readiness {
         Ok(())
     }
 
-    /// Whether this node leads a partition of whose voters no majority is alive. It stays the leader then, but commits
-    /// nothing.
+    /// Whether this node leads a partition without a reachable majority of voters. It then remains the leader, but
+    /// commits nothing.
     fn leads_a_minority(&self, route: &Route) -> bool {
         let led = route.led_group();
         led.is_some_and(|group| !self.router.has_majority(&group.status().voters))
     }
 
-    /// Whether clients can be served, and another node could be lost together with its disk: every partition has a live
-    /// leader; this node has caught up since its start, and votes in each partition by a committed change; and no
-    /// partition counts a voter that was replaced or is no member. Else why not.
+    /// Checks that the node can serve clients, and that the cluster could lose another node with its disk. Every
+    /// partition must have a reachable leader; this node must have caught up since startup, and be a committed voter of
+    /// each of its partitions; and no partition may have a voter that was replaced or is not a member. The error gives
+    /// the reason why not.
     pub(crate) fn ready(&self) -> Result<(), String> {
         let routes = self.router.routes();
         let leaderless = routes
@@ -101,9 +102,8 @@ impl Readiness {
             .router
             .catalog()
             .read(|catalog| catalog.members().map(|m| NodeId(m.node)).collect());
-        // An uncommitted change may be undone by an election, and until a change of members is finished it needs the
-        // majority of the old voters, too. A voter that was replaced, or is no member, counts towards the majority but
-        // never answers.
+        // An election may undo an uncommitted membership change, and an unfinished one also needs a majority of the old
+        // voters. A voter that was replaced, or is not a member, counts towards the quorum but never responds.
         let changing = |s: &&GroupStatus| {
             !s.settled || s.has_replaced_voter() || !s.voters.is_subset(&members)
         };
@@ -164,7 +164,7 @@ pub(crate) fn missing_replicas(router: &Router) -> usize {
     routes.len()
 }
 
-/// The names of the first few, for a line of text.
+/// Formats the first few partition IDs for a message.
 fn names(partitions: &[PartitionId]) -> String {
     const NAMED_MAX: usize = 8;
     let named = partitions.iter().take(NAMED_MAX).map(ToString::to_string);

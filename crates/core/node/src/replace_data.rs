@@ -20,16 +20,16 @@ use crate::environment::{Environment, LOCK_PAUSE, LOCK_TRIES_MAX};
 use crate::options::NodeOptions;
 use crate::start_phase::StartPhase;
 
-/// Time-out of asking another member whether there is a majority without this node.
+/// Timeout of querying another member whether the cluster has a majority without this node.
 const SPARE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the others are asked: after a power failure all may start at the same time.
+/// How long the query is retried. After a power failure, all members may be starting at the same time.
 const SPARE_PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two rounds of requests.
+/// Delay between two attempts.
 const SPARE_PAUSE: Duration = Duration::from_secs(1);
 
 const CANNOT_OPEN: &str = "cannot open the data directory";
 
-/// What a fenced node knows once its stores are closed.
+/// The state that a fenced node needs after its stores are closed.
 pub(crate) struct FencedNode {
     pub(crate) cluster: u64,
     pub(crate) fenced: Fenced,
@@ -37,7 +37,7 @@ pub(crate) struct FencedNode {
     pub(crate) commits: KnownCommits,
 }
 
-/// Connections that do not claim to come from a member.
+/// Creates a connection pool that does not identify itself as a member.
 pub(crate) fn anonymous_peers(environment: &Environment, cluster: u64) -> Peers {
     let me = Identity {
         node: NodeId(0),

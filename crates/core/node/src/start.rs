@@ -30,11 +30,11 @@ use crate::readiness::Readiness;
 use crate::replace_data::{FencedNode, anonymous_peers, replace_damaged, replace_fenced};
 use crate::start_phase::StartPhase;
 
-/// A member that has been silent for this long is to be replaced as leader. It is less than a lease, so that an
-/// election can begin as soon as the lease ends; a member that is only slow keeps its leases.
+/// A leader that has been silent for this long is replaced. This is shorter than the leader lease, so that an election
+/// can start as soon as the lease ends; a member that is only slow retains its leases.
 const SILENCE: Duration = Duration::from_millis(450);
 
-/// Why one attempt to start has ended.
+/// Why one attempt to start has failed.
 enum Interruption {
     Failed(StartError),
     /// The node must replace its data.
@@ -66,7 +66,7 @@ pub(crate) async fn start(
     })
 }
 
-/// What a node needs before it belongs to a cluster.
+/// The components that a node needs before it belongs to a cluster.
 struct EarlyParts {
     bootstrap: Arc<Bootstrap>,
     handler: Arc<Handler>,
@@ -177,7 +177,7 @@ async fn open_directory(
     let on_phase = environment.on_start_phase.clone();
     let open = move || {
         let mut dir = DataDir::open(&path)?;
-        // This takes long if there is much to be encrypted.
+        // This is slow if there is a lot of data to encrypt.
         let progress = |percent: usize| on_phase(StartPhase::Encrypting { percent });
         dir.unlock_with_progress(keys.as_ref(), &progress)?;
         Ok::<_, DataDirError>(dir)
@@ -295,7 +295,7 @@ async fn open_node(
         blocking,
         tier: Tier::new(environment.tier.clone(), early.is_encrypted, blocking),
     });
-    // Checked before the copy is opened: if it has not taken part in anything yet, the cluster is new.
+    // Checked before the replica is opened: without a stored catalog replica, the cluster is new to this node.
     let is_new = !replicas.has_copy(PartitionId::CATALOG);
     let catalog = match open_catalog(&replicas).await {
         Ok(catalog) => catalog,
@@ -343,8 +343,8 @@ async fn open_catalog(replicas: &Replicas) -> Result<Arc<Group>, StartError> {
     opened.map_err(|error| unreadable(PartitionId::CATALOG, &error))
 }
 
-/// Opens the copies that the disk holds, and those that the catalog, as it was at its last checkpoint, assigns to this
-/// node. If neither names any, the cluster is new or small, and this node has a copy of every partition.
+/// Opens the replicas that are on disk, and those that the catalog's last checkpoint assigns to this node. In a new or
+/// small cluster, this node has a replica of every partition.
 async fn open_copies(
     router: &Router,
     membership: &Membership,

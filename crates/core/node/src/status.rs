@@ -1,4 +1,4 @@
-//! What an operator sees of the cluster from one node.
+//! The cluster's status from one node's point of view, for operators.
 
 use std::collections::BTreeMap;
 
@@ -10,96 +10,96 @@ use levada_types::{NodeId, PartitionId};
 
 use crate::Node;
 
-/// What an operator sees of the cluster from one node.
+/// The cluster's status from one node's point of view.
 #[derive(Clone, Debug)]
 pub struct ClusterStatus {
-    /// The cluster's number; 0 while it is being made.
+    /// The cluster ID; 0 while the cluster is being created.
     pub cluster: u64,
-    /// The node that answers.
+    /// The reporting node.
     pub node: NodeId,
     /// All members.
     pub members: Vec<MemberStatus>,
     /// All partitions, as this node's replicas see them.
     pub partitions: Vec<PartitionStatus>,
-    /// Rises with each change of the members.
+    /// Increases with each membership change.
     pub members_version: u64,
-    /// The change of members that is under way.
+    /// The membership change in progress, if any.
     pub change: Option<ChangeStatus>,
     /// Dead members and under-replicated partitions.
     pub repair: RepairStatus,
 }
 
-/// A change of members.
+/// A cluster membership change.
 #[derive(Clone, Debug)]
 pub struct ChangeStatus {
     /// `add`, `remove` or `replace`.
     pub kind: &'static str,
-    /// Where the member is, was or will be.
+    /// The peer address of the affected member.
     pub address: String,
     /// The member that leaves; for `add` the new member, once it has joined.
     pub node: Option<NodeId>,
-    /// When the change began, in milliseconds since the epoch.
+    /// When the change started, in milliseconds since the epoch.
     pub since_ms: u64,
 }
 
-/// One member.
+/// The status of one member.
 #[derive(Clone, Debug)]
 pub struct MemberStatus {
-    /// Its number.
+    /// The node ID.
     pub node: NodeId,
-    /// Where its peers reach it.
+    /// The address for peers.
     pub peer_address: String,
-    /// Where clients reach it.
+    /// The address for clients.
     pub http_address: String,
     /// `up`, `refused`, `silent`, `unreachable`, or `self`.
     pub state: &'static str,
-    /// Partitions that it leads.
+    /// The number of partitions that it leads.
     pub leads: u32,
-    /// Its zone, whose nodes may fail together; empty if it has not reported one.
+    /// Its zone (failure domain); empty if it has not reported one.
     pub zone: String,
-    /// Partitions of which it should have a copy.
+    /// The number of replicas that are assigned to it.
     pub copies: u32,
-    /// It is drained: it should lead nothing.
+    /// Whether it is drained, and should lead no partition.
     pub draining: bool,
-    /// It is being taken out.
+    /// Whether it is being removed.
     pub leaving: bool,
 }
 
-/// One partition.
+/// The status of one partition.
 #[derive(Clone, Debug)]
 pub struct PartitionStatus {
-    /// Its number.
+    /// The partition's ID.
     pub partition: PartitionId,
     /// Its leader, if known.
     pub leader: Option<NodeId>,
     /// Whether this node can reach the leader and a majority of the voters.
     pub is_available: bool,
-    /// The node that should lead it: the one that an operator has chosen, else the one by the plan.
+    /// The preferred leader: the one that an operator has chosen, else the default leader.
     pub preferred: Option<NodeId>,
-    /// The node that should lead it by the plan, whatever an operator has chosen.
+    /// The leader according to the placement plan, ignoring an operator's choice.
     pub spread: Option<NodeId>,
-    /// Members that should have a copy.
+    /// The members that should have a replica.
     pub set: Vec<NodeId>,
-    /// Whether that set is the partition's own; else every member has a copy.
+    /// Whether the partition has a placement row. Otherwise every member has a replica.
     pub placed: bool,
-    /// This node's copy, if it has one.
+    /// The local replica, if there is one.
     pub copy: Option<CopyStatus>,
     /// At the leader: by how many entries each member lags.
     pub lag: BTreeMap<NodeId, u64>,
 }
 
-/// A node's copy of a partition.
+/// The status of a local replica.
 #[derive(Clone, Debug)]
 pub struct CopyStatus {
-    /// Its term.
+    /// The current Raft term.
     pub term: u64,
-    /// The last entry in its log.
+    /// The index of the last entry in its log.
     pub last_log_index: u64,
-    /// The last entry that it has applied.
+    /// The index of the last applied entry.
     pub applied_index: u64,
-    /// Members that vote, as far as it knows.
+    /// The voters that this replica knows.
     pub voters: Vec<NodeId>,
-    /// The full state of its Raft, as text, to find out why it is stuck.
+    /// The full Raft state as text, for diagnosing a stuck replica.
     pub raft: String,
 }
 
@@ -142,7 +142,7 @@ impl Node {
                 },
                 leads: leads.get(&node).copied().unwrap_or(0),
                 zone: self.router.catalog().zone_of(node),
-                // Plus the catalog's copy, which every member has.
+                // Plus the catalog, of which every member has a replica.
                 copies: copies.get(&node).copied().unwrap_or(0) + 1,
                 draining: is(node, |m| m.draining),
                 leaving: is(node, |m| m.leaving),

@@ -1,5 +1,5 @@
-//! What a node does with a command that only a newer version knows: it ends and says so, rather than skip what the
-//! other replicas apply.
+//! Tests that a node aborts with an explanation when it applies a command from a newer version, rather than skip a
+//! command that the other replicas apply.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,15 +9,15 @@ use bytes::Bytes;
 use levada_node::{Node, NodeOptions};
 use levada_types::PartitionId;
 
-/// Where the child process keeps its data.
+/// The environment variable with the child process's data directory.
 const DIR: &str = "LEVADA_TEST_VERSIONS_DIR";
 /// A proposal with one command of a kind that no version knows: field 4, and in it field 2,000 with an empty message.
 const NEWER: [u8; 5] = [0x22, 0x03, 0x82, 0x7d, 0x00];
 
-/// Not a test by itself: the child process of the one below.
+/// Not a test by itself: the child process of the test below.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "ends its process"]
-async fn a_node_that_meets_a_newer_command() {
+async fn child_process_applies_a_newer_command() {
     let Ok(dir) = std::env::var(DIR) else { return };
     let _ = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
@@ -35,7 +35,7 @@ async fn a_node_that_meets_a_newer_command() {
 }
 
 #[test]
-fn a_command_of_a_newer_version_ends_the_node_in_words() {
+fn command_from_newer_version_aborts_the_node_with_a_message() {
     let dir = tempfile::tempdir().expect("a directory");
     let meet = || {
         let done = Command::new(std::env::current_exe().expect("this program"))
@@ -43,17 +43,17 @@ fn a_command_of_a_newer_version_ends_the_node_in_words() {
                 "--exact",
                 "--ignored",
                 "--nocapture",
-                "a_node_that_meets_a_newer_command",
+                "child_process_applies_a_newer_command",
             ])
             .env(DIR, dir.path().join("data"))
             .output()
             .expect("it runs");
         let said = String::from_utf8_lossy(&done.stderr).into_owned();
-        assert!(!done.status.success(), "it went on\n{said}");
+        assert!(!done.status.success(), "the process did not abort\n{said}");
         assert!(said.contains("aborting the process"), "{said}");
         assert!(said.contains("command from a newer version"), "{said}");
     };
     meet();
-    // The entry is in the log: started again, the same version meets it again.
+    // The entry is in the log, so the same version aborts again after a restart.
     meet();
 }

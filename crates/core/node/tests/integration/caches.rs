@@ -1,4 +1,4 @@
-//! What a node has in memory of its log and its blocks: nothing that is settled, and the block that receives need next.
+//! Tests a node's caches: settled log entries are evicted, and the block that receives need next is prefetched.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
@@ -13,10 +13,10 @@ use levada_types::{AccountId, Region};
 
 use crate::cluster::wait_ready;
 
-/// Three of them fill a block.
+/// Three messages fill a block.
 const MESSAGE_BYTES: usize = 100_000;
 
-/// A node that keeps three blocks in memory, and has read ahead by the time that it answers.
+/// Starts a node that caches three blocks, and finishes its read-ahead before it responds.
 async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>) {
     let opened = Arc::new(OnceLock::new());
     let stores = opened.clone();
@@ -71,20 +71,20 @@ async fn send(broker: &Broker, queue: &Arc<Queue>, n: u8) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn settled_entries_leave_memory_as_the_next_ones_are_written() {
+async fn settled_entries_are_evicted_as_new_ones_are_written() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (node, log, _) = start(&dir).await;
     let queue = create(&node.broker()).await;
     for n in 0..100 {
         send(&node.broker(), &queue, n).await;
         let cached = log.stats().cache_bytes.load(Relaxed) / MESSAGE_BYTES as u64;
-        // This one, the last that is settled, and two of which Raft may not have reported yet.
+        // This entry, the last settled one, and two that Raft may not have reported yet.
         assert!(cached <= 4, "{cached} entries after send {n}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn receives_stay_one_block_ahead_of_the_disk() {
+async fn receives_prefetch_one_block_ahead() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (node, _, blocks) = start(&dir).await;
     let broker = node.broker();
@@ -102,7 +102,7 @@ async fn receives_stay_one_block_ahead_of_the_disk() {
             attempt: None,
             wait_ms: 20_000,
         };
-        let received = broker.receive(&queue, options).await.expect("an answer");
+        let received = broker.receive(&queue, options).await.expect("a response");
         assert!(received.messages[0].record.payload == payload(n));
         reads.push(blocks.stats().misses.load(Relaxed));
     }

@@ -1,5 +1,5 @@
-//! A queue on a stream whose shards are split and merged while it is read. Users of the API can't cause that
-//! themselves, as streams with queues are in on-demand mode.
+//! Tests a queue on a stream whose shards are split and merged while it is read. API users cannot trigger that
+//! themselves, because streams with queues are in on-demand mode.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,7 @@ async fn change<C: Future<Output = Change<Arc<Stream>>>>(
     }
 }
 
-/// One record into each sixteenth of the hash keys.
+/// Puts one record into each sixteenth of the hash key range.
 async fn put_all_over(broker: &Broker, first: u32) {
     let stream = current(broker).await;
     let records = (0..16).map(|n: u32| StreamRecord {
@@ -83,9 +83,9 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
             wait_ms: 20_000,
         };
         let received = broker.receive_from_stream(queue, Letters::Live, options);
-        let guarded = received.await.expect("an answer");
+        let guarded = received.await.expect("a response");
         let messages = guarded.hand_over().await.messages;
-        assert!(!messages.is_empty(), "{} of {count} came", found.len());
+        assert!(!messages.is_empty(), "{} of {count} received", found.len());
         let stream = current(broker).await;
         let number = queue.row().queue;
         let now = StreamQueue::find(stream.clone(), |row| row.queue == number).expect("the queue");
@@ -114,7 +114,7 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_and_nothing_comes_twice_while_shards_are_split_and_merged() {
+async fn resharding_neither_loses_nor_duplicates_records() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = start(&dir).await;
     let broker = node.broker();

@@ -19,7 +19,7 @@ use crate::cluster::{TIMEOUT, free_addresses, member_options, start_members, sta
 
 const PARTITIONS: u32 = 4;
 
-/// Pause between two checks of a state that the nodes reach by themselves.
+/// Interval at which a test polls for a state that the nodes reach by themselves.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
 
 async fn start_all(dir: &TempDir, addresses: &[SocketAddr]) -> Vec<Node> {
@@ -79,12 +79,12 @@ async fn receive(broker: &Broker, queue: &Arc<Queue>, wait_ms: u64) -> Vec<Recei
     broker
         .receive(queue, options)
         .await
-        .expect("an answer")
+        .expect("a response")
         .messages
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_one_node_takes_another_gives_and_deletes() {
+async fn messages_are_sent_received_and_deleted_through_different_nodes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let nodes = start_all(&dir, &addresses).await;
@@ -125,12 +125,11 @@ async fn what_one_node_takes_another_gives_and_deletes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_new_cluster_keeps_all_its_members() {
+async fn new_cluster_retains_all_initial_members() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let nodes = start_all(&dir, &addresses).await;
-    // The members are written to the catalog one by one: waits for all three, then checks for a while that none is
-    // lost.
+    // The members register in the catalog one by one. Wait for all three, then check for a while that none is lost.
     let named = async {
         while nodes
             .iter()
@@ -141,7 +140,7 @@ async fn a_new_cluster_keeps_all_its_members() {
     };
     tokio::time::timeout(Duration::from_secs(20), named)
         .await
-        .expect("every member says where it is");
+        .expect("every member registers its address");
     for i in 0..20 {
         create(&nodes[i % 3].broker(), &format!("q{i}")).await;
         for node in &nodes {
@@ -158,9 +157,9 @@ async fn a_new_cluster_keeps_all_its_members() {
     }
 }
 
-/// A host name may still resolve to an old address, where another node is by now.
+/// A host name may still resolve to an old IP address that another node now uses.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn no_cluster_is_made_while_one_node_answers_for_two() {
+async fn no_cluster_forms_while_one_node_responds_at_two_addresses() {
     let dir = TempDir::new().expect("a directory");
     let addresses = free_addresses(2);
     let misled = format!("localhost:{}", addresses[1].port());
@@ -171,7 +170,10 @@ async fn no_cluster_is_made_while_one_node_answers_for_two() {
     };
     let both = async { tokio::join!(Node::start(of(0)), Node::start(of(1))) };
     let formed = tokio::time::timeout(Duration::from_secs(5), both).await;
-    assert!(formed.is_err(), "two nodes made a cluster of three members");
+    assert!(
+        formed.is_err(),
+        "two nodes formed a cluster of three members"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -189,7 +191,7 @@ async fn a_parked_poll_wakes_for_a_message_sent_through_another_node() {
             }),
         );
         let poll = tokio::spawn(async move { receive(&broker, &polled, 20_000).await });
-        parked.await.expect("a turn of the scheduler");
+        parked.await.expect("the task yields once");
         nodes[sender]
             .broker()
             .send(&queue, vec![message(sender as u64, "")])
@@ -207,7 +209,7 @@ async fn a_parked_poll_wakes_for_a_message_sent_through_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_restarted_cluster_has_what_it_acknowledged() {
+async fn restarted_cluster_retains_acknowledged_messages() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let addresses = free_addresses(3);
     let nodes = start_all(&dir, &addresses).await;
@@ -223,7 +225,7 @@ async fn a_restarted_cluster_has_what_it_acknowledged() {
         node.shutdown().await;
     }
     let nodes = start_all(&dir, &addresses).await;
-    // If no leader answers, counts come from a replica, which may not know yet what was committed.
+    // If no leader responds, counts come from a replica, which may not know the commit index yet.
     let broker = nodes[1].broker();
     let all_are_there = async {
         while broker.counts(&queue).await.expect("counts").ready != 30 {
@@ -231,19 +233,20 @@ async fn a_restarted_cluster_has_what_it_acknowledged() {
         }
     };
     let looked = tokio::time::timeout(TIMEOUT, all_are_there).await;
-    assert!(looked.is_ok(), "not all that was acknowledged is there");
+    assert!(looked.is_ok(), "acknowledged messages are missing");
     for node in nodes {
         node.shutdown().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_with_an_emptied_directory_comes_back_as_a_newcomer() {
-    comes_back_as_a_newcomer(|dir| std::fs::remove_dir_all(dir).expect("the directory goes")).await;
+async fn node_with_wiped_directory_rejoins_as_new_member() {
+    comes_back_as_a_newcomer(|dir| std::fs::remove_dir_all(dir).expect("the directory is deleted"))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_with_a_damaged_log_comes_back_as_a_newcomer() {
+async fn node_with_damaged_log_rejoins_as_new_member() {
     comes_back_as_a_newcomer(|dir| {
         for file in std::fs::read_dir(dir.join("log")).expect("the log's directory") {
             let path = file.expect("a file").path();
@@ -256,7 +259,7 @@ async fn a_node_with_a_damaged_log_comes_back_as_a_newcomer() {
         }
     })
     .await;
-    // The damaged files are kept beside the new ones.
+    // The damaged files are retained next to the new ones.
 }
 
 async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
@@ -276,7 +279,7 @@ async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
     harm(&dir.path().join("n2"));
     let back = start_node(member_options(dir.path(), &addresses, 2, PARTITIONS)).await;
     assert_ne!(back.status().node, before.node);
-    // The cluster is whole when the new node votes in every partition.
+    // The cluster has recovered when the new node is a voter in every partition.
     let whole = async {
         loop {
             let status = nodes[0].status();
@@ -292,8 +295,8 @@ async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
     };
     tokio::time::timeout(Duration::from_secs(30), whole)
         .await
-        .expect("whole in time");
-    // Now another one can be lost.
+        .expect("the cluster recovers in time");
+    // The cluster now tolerates the loss of another node.
     nodes.remove(1).shutdown().await;
     let counts = back.broker().counts(&queue).await.expect("counts");
     assert_eq!(counts.ready, 30);
@@ -302,7 +305,7 @@ async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_is_behind_hides_no_record_from_who_must_miss_nothing() {
+async fn current_read_on_a_lagging_replica_returns_every_acknowledged_record() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_all(&dir, &free_addresses(3)).await;
     let (writer, region) = (nodes[0].broker(), Region::us_east_1());
@@ -335,7 +338,7 @@ async fn a_copy_that_is_behind_hides_no_record_from_who_must_miss_nothing() {
         };
         let put = writer.put_records(&stream, vec![record]).await;
         put.expect("a leader");
-        // Followers hear of a commit after the writer.
+        // Followers learn of a commit later than the writer.
         let reader = node.broker();
         for (from, records) in [(position, 1), (position + 1, 0)] {
             let read = reader.read_shard_current(shard, from, 1, 1).await;

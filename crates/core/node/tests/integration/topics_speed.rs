@@ -1,6 +1,7 @@
 //! Measures fan-out: `cargo test --release -p levada-node --test integration topics_speed -- --ignored --nocapture`.
 //!
-//! One node, one topic, ten queues. It prints figures and asserts nothing about time, as machines differ.
+//! One node, one topic and ten queues. The test prints its measurements, and has no timing assertions because machines
+//! differ.
 #![allow(clippy::print_stdout, reason = "its output is the point")]
 
 use std::sync::Arc;
@@ -15,14 +16,14 @@ use levada_types::{AccountId, PartitionId, Region};
 use crate::cluster::{free_addresses, member_options, start_node};
 
 const QUEUES: usize = 10;
-/// Fewer in a debug build, which only shows that it works.
+/// Fewer in a debug build, which serves only as a smoke test.
 const MESSAGES: u64 = if cfg!(debug_assertions) {
     2_000
 } else {
     50_000
 };
 const BYTES: usize = 1_024;
-/// Callers that publish at one time.
+/// The number of concurrent publishers.
 const PUBLISHERS: usize = 64;
 const PARTITIONS: u32 = 8;
 

@@ -1,5 +1,5 @@
-//! Topics on three nodes in one process, over real sockets and disks: every subscription gets everything that is
-//! published after it was acknowledged, exactly once, whichever nodes are asked and lead.
+//! Tests topics on three nodes in one process, over real sockets and disks. Once a subscription is acknowledged, it
+//! gets every later message exactly once, regardless of which nodes receive the requests or are the leaders.
 
 mod large;
 mod replays;
@@ -20,7 +20,7 @@ use levada_types::{AccountId, Region};
 use rig::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_subscribes_at_one_node_gets_what_another_publishes_at_once() {
+async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     let (_dir, nodes) = start(3).await;
     let brokers: Vec<Broker> = nodes.iter().map(Node::broker).collect();
     let topic = create_topic(&brokers[0], "news", &[]).await;
@@ -32,7 +32,7 @@ async fn who_subscribes_at_one_node_gets_what_another_publishes_at_once() {
         queues.push(queue);
         publish(&brokers[(n + 1) % 3], &topic, n as u64, "").await;
         let again = brokers[(n + 2) % 3].subscribe(to_queue(&topic, &queues[n]), None);
-        let again = again.await.expect("a leader").expect("it is there");
+        let again = again.await.expect("a leader").expect("the resource exists");
         assert_eq!((again.row, again.existed), (made, true));
     }
     for (n, queue) in queues.iter().enumerate() {
@@ -44,24 +44,24 @@ async fn who_subscribes_at_one_node_gets_what_another_publishes_at_once() {
         assert_eq!(got, sorted, "{}", queue.name);
     }
     assert_at_rest(&nodes, &queues).await;
-    // An ended subscription gets nothing more, and a deleted topic takes nothing more.
+    // A deleted subscription gets no more messages, and a deleted topic accepts no more.
     let audience = brokers[0].audience(topic.row.topic).expect("the topic");
     let first = &audience.subscriptions[0].row;
     let before = brokers[2].audience(topic.row.topic).expect("the topic");
-    let kept: Arc<AtomicU64> = before.kept().expect("it is new");
+    let kept: Arc<AtomicU64> = before.kept().expect("a new cache entry");
     let left = brokers[1].unsubscribe(topic.row.topic, first.number, 0);
-    left.await.expect("a leader").expect("it is there");
+    left.await.expect("a leader").expect("the resource exists");
     publish(&brokers[2], &topic, 99, "").await;
-    // A value that is kept for the topic is handed on from version to version.
+    // A value that is cached for the topic is preserved across its versions.
     let after = brokers[2].audience(topic.row.topic).expect("the topic");
     assert!(after.topic.row.version > before.topic.row.version);
-    let still: Arc<AtomicU64> = after.kept().expect("of this type");
+    let still: Arc<AtomicU64> = after.kept().expect("the same type");
     assert!(Arc::ptr_eq(&still, &kept));
     assert_eq!(after.kept::<Arc<u64>>(), None, "it is of another type");
     let mut last = receive_all(&brokers[0], &queues[1], 1).await;
     assert_eq!(last.pop(), expected(&queues[1], 99..100).pop());
     let deleted = brokers[2].delete_topic(&topic).await;
-    deleted.expect("a leader").expect("it is there");
+    deleted.expect("a leader").expect("the resource exists");
     let message = Outgoing {
         message_id: [9; 16],
         group: String::new(),
@@ -81,7 +81,7 @@ async fn who_subscribes_at_one_node_gets_what_another_publishes_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn everything_arrives_once_though_leaders_go_without_a_word() {
+async fn messages_arrive_exactly_once_despite_leader_crash() {
     let (_dir, mut nodes) = start(3).await;
     let broker = nodes[0].broker();
     let topic = create_topic(&broker, "orders.fifo", &[]).await;
@@ -95,7 +95,7 @@ async fn everything_arrives_once_though_leaders_go_without_a_word() {
     let count = 120;
     for n in 0..count {
         if n == count / 2 {
-            // The topic's leader is stopped without a transfer, while it is shipping.
+            // Stop the topic's leader without a leadership transfer, while it is sending messages to the queues.
             let leads = |node: &Node| {
                 let group = node.replicas().group(part);
                 group.is_some_and(|group| group.is_leader())
@@ -126,7 +126,7 @@ async fn everything_arrives_once_though_leaders_go_without_a_word() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_delivery_queue_is_nobodys_and_what_is_for_a_deleted_queue_holds_nothing_up() {
+async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_delivery() {
     let (_dir, nodes) = start(1).await;
     let broker = nodes[0].broker();
     let topic = create_topic(&broker, "pushed", &[]).await;
@@ -142,17 +142,21 @@ async fn a_delivery_queue_is_nobodys_and_what_is_for_a_deleted_queue_holds_nothi
         ..row
     };
     let made = broker.subscribe(pending, None).await.expect("a leader");
-    let mut row = made.expect("the topic is there").row;
+    let mut row = made.expect("the topic exists").row;
     assert_eq!(row.queue, 0);
     let audience = broker.audience(topic.row.topic).expect("the topic");
     assert!(audience.subscriptions.is_empty(), "it is not confirmed");
     let found = broker.find_subscription_by_token(&token).await;
-    let found = found.expect("a leader").expect("it waits");
+    let found = found.expect("a leader").expect("a pending subscription");
     assert_eq!(found.number, row.subscription);
     row.token = Bytes::new();
     let timeout = ("VisibilityTimeout".to_owned(), "60".to_owned());
     let confirmed = broker.set_subscription(row.clone(), Some([timeout].into()));
-    let confirmed = confirmed.await.expect("a leader").expect("it is there").row;
+    let confirmed = confirmed
+        .await
+        .expect("a leader")
+        .expect("the resource exists")
+        .row;
     let stale = broker.set_subscription(row, None).await.expect("a leader");
     assert_eq!(stale, Err(CatalogRefusal::Changed));
     let delivery = broker
@@ -171,7 +175,7 @@ async fn a_delivery_queue_is_nobodys_and_what_is_for_a_deleted_queue_holds_nothi
         .delete_queue(&gone)
         .await
         .expect("a leader")
-        .expect("it is there");
+        .expect("the resource exists");
     let to = |queue: &Arc<Queue>| Destination {
         subscription: 0,
         queue: queue.clone(),
@@ -227,7 +231,7 @@ async fn a_delivery_queue_is_nobodys_and_what_is_for_a_deleted_queue_holds_nothi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_every_node_publishes_once_arrives_once() {
+async fn publish_once_from_every_node_delivers_one_message() {
     let (_dir, nodes) = start(3).await;
     let brokers: Vec<Broker> = nodes.iter().map(Node::broker).collect();
     let topic = create_topic(&brokers[0], "alarms", &[]).await;

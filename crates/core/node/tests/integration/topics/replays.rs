@@ -1,4 +1,4 @@
-//! Archives of topics are read and replayed.
+//! Tests reading and replaying topic archives.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use levada_node::Node;
 use super::rig::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_archive_is_read_and_handed_on_anew() {
+async fn archive_is_read_and_replayed_to_a_subscription() {
     let (_dir, nodes) = start(1).await;
     let broker = nodes[0].broker();
     let archive = [("ArchivePolicy", r#"{"MessageRetentionPeriod":30}"#)];
@@ -23,7 +23,7 @@ async fn an_archive_is_read_and_handed_on_anew() {
         positions.push(publish(&broker, &topic, n, "g").await);
     }
     let read = broker.read_archive(&topic, 0, 4, 1 << 20).await;
-    let read = read.expect("it is there");
+    let read = read.expect("the archive exists");
     let bodies: Vec<Bytes> = read.records.iter().map(|r| r.payload.clone()).collect();
     assert_eq!(bodies.last(), Some(&Bytes::from_static(b"message 3")));
     let ends = broker.archive_ends(&topic, None).await.expect("a leader");
@@ -38,11 +38,14 @@ async fn an_archive_is_read_and_handed_on_anew() {
         begin_at: Some(positions[5]),
         ..Replay::default()
     };
-    let mut done = broker.replay(&topic, step.clone()).await.expect("begun");
+    let mut done = broker
+        .replay(&topic, step.clone())
+        .await
+        .expect("the replay starts");
     publish(&broker, &topic, 10, "g").await;
     while done.status() == ReplayStatus::UnderWay {
         let read = broker.read_archive(&topic, done.next, 3, 1 << 20).await;
-        let read = read.expect("it is there");
+        let read = read.expect("the archive exists");
         let to = Destination {
             subscription: row.subscription,
             queue: queue.clone(),
@@ -72,7 +75,7 @@ async fn an_archive_is_read_and_handed_on_anew() {
     }
 }
 
-/// Makes the next step of a subscription's replay, as a worker does: five messages.
+/// Runs the next step of a subscription's replay, as a worker does: five messages.
 async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Queue>) {
     let known = broker
         .replay_of(topic, number)
@@ -108,12 +111,12 @@ async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Qu
         step.after = known.next;
         step.through = read.next - 1;
     }
-    // If it fails, the next round reads how far the replay has come.
+    // After a failure, the next step reads the replay's progress again.
     let _ = broker.replay(topic, step).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_replay_goes_on_where_it_stood_when_its_leader_is_gone() {
+async fn replay_resumes_from_its_position_after_leader_crash() {
     let (_dir, mut nodes) = start(3).await;
     let archive = [("ArchivePolicy", r#"{"MessageRetentionPeriod":30}"#)];
     let topic = create_topic(&nodes[0].broker(), "kept.fifo", &archive).await;
@@ -127,8 +130,8 @@ async fn a_replay_goes_on_where_it_stood_when_its_leader_is_gone() {
         ..to_queue(&topic, &queue)
     };
     let made = nodes[1].broker().subscribe(row, None).await;
-    let row = made.expect("a leader").expect("the topic is there").row;
-    assert_eq!(row.replay, row.version, "the catalog gives the number");
+    let row = made.expect("a leader").expect("the topic exists").row;
+    assert_eq!(row.replay, row.version, "the catalog assigns the replay ID");
     // The replay already covers what is published before its first step.
     publish(&nodes[2].broker(), &topic, 60, &group(60)).await;
     let number = row.subscription;

@@ -70,7 +70,7 @@ pub(crate) fn to_queue(topic: &Topic, queue: &Queue) -> SubscriptionRow {
 pub(crate) async fn subscribe(broker: &Broker, topic: &Topic, queue: &Queue) -> SubscriptionRow {
     loop {
         match broker.subscribe(to_queue(topic, queue), None).await {
-            Ok(made) => return made.expect("the topic is there").row,
+            Ok(made) => return made.expect("the topic exists").row,
             Err(RouteError::Unavailable) => {}
             Err(error) => panic!("{error}"),
         }
@@ -99,7 +99,7 @@ pub(crate) async fn destinations(broker: &Broker, audience: &Audience) -> Vec<De
     destinations
 }
 
-/// Publishes as the gateway does: again when the topic has changed, and for a FIFO topic also when the outcome is
+/// Publishes as the gateway does: retries if the topic has changed, and for a FIFO topic also if the outcome is
 /// unknown.
 pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: &str) -> u64 {
     let mut message_id = [0; 16];
@@ -126,7 +126,7 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
     }
 }
 
-/// Receives and deletes messages until `count` have come, and returns their bodies.
+/// Receives and deletes `count` messages, and returns their bodies.
 pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usize) -> Vec<Bytes> {
     let mut got = Vec::new();
     let begun = tokio::time::Instant::now();
@@ -159,7 +159,7 @@ fn has_shipped_all(nodes: &[Node], partition: PartitionId) -> bool {
     leaders.map(|g| g.read(|p| p.outbox_waiting())).max() == Some(0)
 }
 
-/// Asserts that nothing waits to be shipped, and that the queues are empty.
+/// Waits until all outboxes are empty, and asserts that the queues are empty.
 pub(crate) async fn assert_at_rest(nodes: &[Node], queues: &[Arc<Queue>]) {
     let begun = tokio::time::Instant::now();
     // Partition 0 is the catalog.

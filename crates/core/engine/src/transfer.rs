@@ -401,7 +401,7 @@ impl Transfers {
         }
     }
 
-    /// Reads one row of one of the three tables; `key` is what follows the table's byte.
+    /// Reads one outbox, outbox item or inbox row. `key` excludes the table prefix.
     pub(crate) fn load(
         &mut self,
         table: Table,

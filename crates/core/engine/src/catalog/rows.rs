@@ -93,7 +93,7 @@ impl Catalog {
         }
     }
 
-    /// Reads one row; `key` is what follows the table's byte.
+    /// Reads one row. `key` excludes the table prefix.
     pub(crate) fn load(&mut self, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
         match key.first() {
             Some(b'd') => {

@@ -373,7 +373,7 @@ fn attempt_is_invalidated_by_delete_release_or_five_minutes() {
 }
 
 #[test]
-fn a_delayed_head_blocks_its_group_only() {
+fn delayed_head_blocks_only_its_group() {
     let mut bench = Bench::with(|config| config.delay_ms = 5_000);
     bench.send("a");
     bench.at_ms = 3_000;

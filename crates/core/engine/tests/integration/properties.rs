@@ -213,7 +213,7 @@ impl World {
             let claimable = side.serves();
             assert!(
                 before[index] || !claimable || woken,
-                "whoever waits is woken ({op:?})"
+                "waiting receivers are woken ({op:?})"
             );
         }
         self.compare();

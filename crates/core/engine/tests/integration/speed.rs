@@ -2,11 +2,11 @@
 //!
 //! Prints times and asserts nothing about them, since machines differ.
 #![allow(missing_docs)]
-#![allow(clippy::print_stdout, reason = "its output is the point")]
+#![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "it measures the core"
+    reason = "the benchmark measures time"
 )]
 
 use std::time::{Duration, Instant};

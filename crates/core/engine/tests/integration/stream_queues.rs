@@ -208,9 +208,9 @@ impl World {
         let at = self.at;
         for claimed in got.claimed {
             let (log, position) = (claimed.log, claimed.position);
-            assert!(visible.contains(&(log, position)), "it was to be seen");
+            assert!(visible.contains(&(log, position)), "the record was visible");
             let stored = self.node.record(log, position).expect("the log has it");
-            let r = self.find(log, position).expect("it was put");
+            let r = self.find(log, position).expect("the record exists");
             r.receives += 1;
             r.first = if r.receives == 1 { at } else { r.first };
             assert_eq!(r.payload, stored.payload);
@@ -333,11 +333,7 @@ impl World {
             let id = QUEUE + u64::from(dead);
             let view = self.node.partition.claims_of(QueueId(id)).expect("a queue");
             let visible = self.visible(dead);
-            assert_eq!(
-                view.counts.ready,
-                visible.len() as u64,
-                "to be seen in {id}"
-            );
+            assert_eq!(view.counts.ready, visible.len() as u64, "visible in {id}");
             assert_eq!(view.claimable_now(), !visible.is_empty());
             let is_hidden =
                 |r: &&Record| !r.is_acknowledged && r.dead == dead && r.hidden_until.is_some();

@@ -422,7 +422,7 @@ impl World {
         while self.replaying.is_some() {
             self.replay(10);
         }
-        assert_eq!(self.owed, BTreeSet::new(), "nothing was forgotten");
+        assert_eq!(self.owed, BTreeSet::new(), "no message was missed");
         // Without an archive, only the outboxes retain records in the log.
         self.configure(0);
         for to in [1, 2] {

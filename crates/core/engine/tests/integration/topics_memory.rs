@@ -3,8 +3,11 @@
 //!
 //! Prints the results and asserts nothing, because allocators differ.
 #![allow(missing_docs)]
-#![allow(clippy::print_stdout, reason = "its output is the point")]
-#![allow(clippy::disallowed_types, reason = "it asks the machine")]
+#![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
+#![allow(
+    clippy::disallowed_types,
+    reason = "the benchmark measures the machine"
+)]
 
 use levada_engine::proto::{
     Catalog, Command, Proposal, SetSubscription, SetTopic, SubscriptionRow, TopicRow, catalog,

@@ -8,7 +8,7 @@ use levada_types::QueueId;
 use crate::proto::SubscriptionRow;
 use crate::transfer::spread_of_position;
 
-/// One version of a subscription.
+/// An immutable snapshot of one subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
     /// The subscription's ID, from the same sequence as queue IDs.

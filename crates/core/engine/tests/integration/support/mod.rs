@@ -97,7 +97,7 @@ impl Node {
         let shadow_outcomes = self.shadow.apply(at, proposal, &mut shadows);
         assert_eq!(
             outcomes, shadow_outcomes,
-            "a restored partition answers the same"
+            "a restored partition has the same outcomes"
         );
         assert_eq!(
             format!("{:?}", self.effects),
@@ -129,7 +129,7 @@ impl Node {
         assert_eq!(
             strip(&again),
             strip(&outcomes),
-            "a repeated proposal has its old answers"
+            "a retried proposal has the same outcomes"
         );
         // Only the proposer's row may change, because it has the time of the last proposal.
         let lane = |row: &&(Bytes, Bytes)| row.0.first() != Some(&0x02);

@@ -70,7 +70,7 @@ pub struct Pending {
     pub all: bool,
     /// The members or the replica placement have changed.
     pub members: bool,
-    /// The IDs of the changed queues, shards, tables and topics. Ignored if `all` is set.
+    /// The IDs of the changed queues, shards, tables and topics. Ignored in a full reconciliation.
     pub numbers: BTreeSet<QueueId>,
 }
 

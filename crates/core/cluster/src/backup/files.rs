@@ -3,7 +3,7 @@
 //! ```text
 //! manifest.json            the list of files, with their lengths and checksums; written last
 //! partition-<n>.backup     a sequence of frames:
-//! frame                    { length u32, CRC32C of the chunk u32, chunk: a SnapshotPart (raft.proto) }
+//! frame                    { length u32, CRC32C of the chunk u32, chunk: a SnapshotChunk (raft.proto) }
 //! ```
 //!
 //! In an encrypted backup, each chunk is encrypted, and the manifest has the data key, wrapped by a master key. Numbers

@@ -1,8 +1,7 @@
-//! Values of a table's attributes: their types, an item's size as DynamoDB counts it, and the encoding in which items
-//! are stored and sent between nodes.
+//! DynamoDB attribute values: their types, the size of an item, and the encoding used for storage and between nodes.
 //!
-//! Used by the wire, which reads and prints them, and by the engine, which evaluates them. The encoding is
-//! deterministic: equal items are equal bytes.
+//! The wire layer parses and formats these values, and the engine evaluates them. The encoding is deterministic: equal
+//! items encode to equal bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -211,7 +210,7 @@ fn take_byte(rest: &mut &[u8]) -> Result<u8, NotAnItem> {
     rest.try_get_u8().map_err(|_| NotAnItem)
 }
 
-/// A length or a count. Every counted element takes at least one byte, so more than the remaining bytes is an error.
+/// Reads a length or a count. Every element takes at least one byte, so a count above the remaining bytes is an error.
 fn take_length(rest: &mut &[u8]) -> Result<usize, NotAnItem> {
     let mut length = 0_usize;
     for shift in (0..35).step_by(7) {
@@ -318,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_is_read_as_it_was_written() {
+    fn item_round_trips_through_encoding() {
         let bytes = encode_item(&item());
         assert_eq!(decode_item(&bytes), Ok(item()));
         for cut in 0..bytes.len() {
@@ -327,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_counted_as_documented() {
+    fn item_size_matches_dynamodb_documentation() {
         let one: Item = [("ab".into(), AttributeValue::S("cde".into()))].into();
         assert_eq!(item_size(&one), 5);
         assert_eq!(AttributeValue::M(one).size(), 9);
@@ -336,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn nesting_has_a_bound() {
+    fn excessive_nesting_is_rejected() {
         let nested = |levels: usize| {
             (0..levels).fold(AttributeValue::Null, |value, _| {
                 AttributeValue::L(vec![value])
@@ -348,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_no_item() {
+    fn malformed_bytes_fail_to_decode() {
         for bytes in [
             &[0xff; 40][..],
             &[2, 1, b'a', 99],

@@ -1,4 +1,4 @@
-//! Dates of the Gregorian calendar, for the times that protocols write and read. No time zones: all is UTC.
+//! Gregorian calendar dates for the timestamps in protocols. All times are in UTC.
 
 use std::fmt;
 
@@ -22,33 +22,33 @@ pub fn rfc3339_ms(text: &str) -> Option<i64> {
     Some(DateTime::parse_from_rfc3339(text).ok()?.timestamp_millis())
 }
 
-/// Days from 1970-01-01 to a date; none if there is no such date.
+/// Returns the days from 1970-01-01 to a date, or `None` if the date is invalid.
 pub fn days_to(year: i64, month: i64, day: i64) -> Option<i64> {
     let (month, day) = (month.try_into().ok()?, day.try_into().ok()?);
     let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, month, day)?;
     Some(date.to_epoch_days().into())
 }
 
-/// Year, month and day of a day since 1970-01-01.
+/// Converts days since 1970-01-01 to a year, month and day.
 pub fn date_of(days: i64) -> (i64, i64, i64) {
     let date = utc(days.saturating_mul(DAY_SECS * 1_000)).date_naive();
     (date.year().into(), date.month().into(), date.day().into())
 }
 
-/// A second in the basic form of ISO 8601, as signatures have it: `20150830T123600Z`.
+/// A time in the ISO 8601 basic format that SigV4 uses, with a precision of one second: `20150830T123600Z`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BasicTime(
-    /// Since 1970-01-01T00:00:00Z.
+    /// Seconds since 1970-01-01T00:00:00Z.
     pub i64,
 );
 
 impl BasicTime {
-    /// The second that a moment is in.
+    /// Truncates a timestamp to whole seconds.
     pub fn of(time: Timestamp) -> Self {
         Self(i64::try_from(time.as_secs()).unwrap_or(i64::MAX / DAY_SECS))
     }
 
-    /// Reads one.
+    /// Parses the basic format.
     pub fn parse(text: &str) -> Option<Self> {
         let bytes = text.as_bytes();
         let is_in_form = bytes.len() == 16 && bytes[8] == b'T' && bytes[15] == b'Z';
@@ -67,7 +67,7 @@ impl BasicTime {
         is_time.then(|| Self(days * DAY_SECS + (hour * 60 + minute) * 60 + second))
     }
 
-    /// Its day: `20150830`.
+    /// Formats the date only: `20150830`.
     pub fn day(self) -> String {
         let (year, month, day) = date_of(self.0.div_euclid(DAY_SECS));
         format!("{year:04}{month:02}{day:02}")
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_are_read_as_they_are_written() {
+    fn basic_time_round_trips_through_text() {
         for (text, secs) in [
             ("19700101T000000Z", Some(0)),
             ("20150830T123600Z", Some(1_440_938_160)),

@@ -1,13 +1,13 @@
-//! Bytes as hexadecimal digits, and back.
+//! Hexadecimal encoding and decoding.
 
-/// Two small digits for each byte.
+/// Encodes bytes as lowercase hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     let mut digits = vec![0; bytes.len() * 2];
     write_hex(bytes, &mut digits);
     String::from_utf8(digits).unwrap_or_default()
 }
 
-/// The same into room for twice as many digits as there are bytes.
+/// Like [`hex`], but writes into `digits`, which must be twice as long as `bytes`.
 #[inline]
 pub fn write_hex(bytes: &[u8], digits: &mut [u8]) {
     // Without a table, so that the compiler vectorises it.
@@ -17,7 +17,7 @@ pub fn write_hex(bytes: &[u8], digits: &mut [u8]) {
     }
 }
 
-/// The bytes of an even number of digits, small or large.
+/// Decodes an even number of hexadecimal digits in either case.
 pub fn from_hex(digits: &[u8]) -> Option<Vec<u8>> {
     let digit = |byte: u8| match byte {
         b'0'..=b'9' => Some(byte - b'0'),
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_byte_has_two_digits() {
+    fn each_byte_encodes_as_two_hex_digits() {
         assert_eq!(hex(&[0, 9, 10, 0x7f, 0xff]), "00090a7fff");
         assert_eq!(hex(&[]), "");
         assert_eq!(from_hex(b"00090A7fff"), Some(vec![0, 9, 10, 0x7f, 0xff]));

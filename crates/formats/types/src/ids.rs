@@ -1,4 +1,4 @@
-//! Numeric identities: nodes, partitions, queues, and the receipt that names one claim.
+//! Numeric IDs of nodes, partitions and queues, and the receipt that identifies a claim.
 
 use std::fmt;
 
@@ -17,8 +17,8 @@ macro_rules! id {
 }
 
 id! {
-    /// A node, named by the random number that was made with its data directory. A node whose
-    /// directory is lost comes back with another id.
+    /// A node's ID: a random number generated when its data directory is created. A node that loses its directory gets
+    /// a new ID.
     NodeId(u64), "n"
 }
 id! {
@@ -30,7 +30,7 @@ id! {
     QueueId(u64), "q"
 }
 
-/// A log: a queue's, or a shard's of a stream. The catalog numbers both, and streams, from one counter.
+/// The ID of a queue's or a shard's log. The catalog assigns the IDs of queues, shards and streams from one counter.
 pub type LogId = QueueId;
 
 impl QueueId {
@@ -51,7 +51,7 @@ impl QueueId {
         }
     }
 
-    /// The number that the catalog assigned: its own, or its subscription's.
+    /// The ID that the catalog assigned: the queue's own, or the subscription's for an implicit queue.
     #[must_use]
     pub fn assigned(self) -> Self {
         self.subscription().map_or(self, Self)
@@ -59,11 +59,11 @@ impl QueueId {
 }
 
 impl PartitionId {
-    /// The catalog's partition, of which every node has a copy.
+    /// The catalog's partition, which is replicated to every node.
     pub const CATALOG: Self = Self(0);
 }
 
-/// One claim on one message: what a receipt handle stands for.
+/// Identifies one claim on one message. A receipt handle encodes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Receipt {
     /// The partition that holds the message.
@@ -72,6 +72,6 @@ pub struct Receipt {
     pub queue: QueueId,
     /// The message's position in the queue's log within that partition.
     pub position: u64,
-    /// How often the message had been received when this claim was made, from 1.
+    /// The message's receive count at the time of this claim, starting at 1.
     pub generation: u32,
 }

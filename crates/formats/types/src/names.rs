@@ -1,4 +1,4 @@
-//! Names as AWS forms them: accounts, regions, queue names and ARNs.
+//! Validated AWS names: account IDs, regions, queue names and ARNs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,7 +14,7 @@ impl AccountId {
     /// The account of callers whose access key is not itself an account number.
     pub const DEFAULT: Self = Self(0);
 
-    /// From its number; `None` above 999,999,999,999.
+    /// Returns `None` if the number exceeds 999,999,999,999.
     pub const fn from_number(n: u64) -> Option<Self> {
         if n < 1_000_000_000_000 {
             Some(Self(n))
@@ -31,7 +31,7 @@ impl AccountId {
 
 impl fmt::Display for AccountId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Each request writes it: the formatter's padding takes several times as long.
+        // Every request formats an account ID, and the formatter's zero padding is several times slower.
         let mut digits = [b'0'; 12];
         let mut rest = self.0;
         for digit in digits.iter_mut().rev() {
@@ -84,17 +84,17 @@ text! {
     Region
 }
 text! {
-    /// A queue name: 1 to 80 of `[A-Za-z0-9_-]`, where a FIFO queue ends in `.fifo` (counted).
+    /// A queue name: 1 to 80 characters of `[A-Za-z0-9_-]`, including the `.fifo` suffix of a FIFO queue.
     QueueName
 }
 
-/// The text is not a name of the wanted kind.
+/// The text is not a valid name of the expected kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a valid name")]
 pub struct InvalidName;
 
 impl Region {
-    /// Whether a text can name one.
+    /// Whether `text` is a valid region name.
     pub fn is_name(text: &str) -> bool {
         (1..=32).contains(&text.len())
             && text
@@ -102,7 +102,7 @@ impl Region {
                 .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
     }
 
-    /// The region of callers that name none.
+    /// The default region, for callers that specify none.
     pub fn us_east_1() -> Self {
         Self("us-east-1".into())
     }
@@ -145,8 +145,8 @@ impl QueueName {
     }
 }
 
-/// Whether a text can name a queue or a topic: letters, digits, `_` and `-`, and perhaps `.fifo` at the end; all
-/// together at most `len_max` characters.
+/// Whether `s` is a valid queue or topic name: letters, digits, `_` and `-`, with an optional `.fifo` suffix, and at
+/// most `len_max` characters in total.
 pub fn is_fifo_or_standard_name(s: &str, len_max: usize) -> bool {
     let stem = s.strip_suffix(".fifo").unwrap_or(s);
     s.len() <= len_max
@@ -170,7 +170,7 @@ impl FromStr for QueueName {
 /// A queue's full name: `arn:<partition>:sqs:<region>:<account>:<name>`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QueueArn {
-    /// The region that the queue was made in.
+    /// The queue's region.
     pub region: Region,
     /// The account that owns it.
     pub account: AccountId,
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_arn_comes_back_as_it_was() {
+    fn queue_arn_round_trips_through_text() {
         let arn = "arn:aws:sqs:eu-west-3:000000000042:orders.fifo";
         assert_eq!(arn.parse::<QueueArn>().unwrap().to_string(), arn);
         for bad in [
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arn_names_the_partition_of_its_region() {
+    fn arn_uses_the_aws_partition_of_its_region() {
         for (region, partition) in [
             ("us-east-1", "aws"),
             ("cn-north-1", "aws-cn"),
@@ -244,14 +244,14 @@ mod tests {
         ] {
             let arn = format!("arn:{partition}:sqs:{region}:000000000042:orders");
             assert_eq!(arn.parse::<QueueArn>().unwrap().to_string(), arn);
-            // Stored rows may say `aws` for any region: older versions wrote nothing else.
+            // Stored rows may contain `aws` for any region, because older versions always wrote that.
             let plain = format!("arn:aws:sqs:{region}:000000000042:orders");
             assert_eq!(plain.parse::<QueueArn>().unwrap().to_string(), arn);
         }
     }
 
     #[test]
-    fn queue_names_keep_their_bounds() {
+    fn invalid_queue_names_are_rejected() {
         assert!("a".repeat(80).parse::<QueueName>().is_ok());
         assert!("a".repeat(81).parse::<QueueName>().is_err());
         assert!(

@@ -1,7 +1,7 @@
-//! Numbers of a table's attributes: decimal, exact, of up to 38 significant digits.
+//! DynamoDB numbers: exact decimals with up to 38 significant digits.
 //!
-//! Used by the wire, which reads and prints them, and by the engine, which compares, adds and orders them.
-//! Source: "Data types" in the DynamoDB developer guide.
+//! The wire layer parses and formats them, and the engine compares, adds and sorts them. Source: "Data types" in the
+//! DynamoDB developer guide.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -16,30 +16,30 @@ const POWER_MAX: i32 = 125;
 /// The least power of ten of a number's first digit.
 const POWER_MIN: i32 = -130;
 
-/// Why a text or a sum can't be a [`Number`].
+/// The reason that a text or a sum is not a valid [`Number`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NumberError {
-    /// It is not written as one.
+    /// The text is not a number.
     #[error("not a number")]
     Syntax,
     /// It has more than 38 significant digits.
     #[error("too many significant digits")]
     TooPrecise,
-    /// It is 1E+126 or more, or as much below zero.
+    /// The magnitude is 1E+126 or more.
     #[error("the number is too large")]
     Overflow,
-    /// It is nearer to zero than 1E-130.
+    /// The magnitude is nonzero and below 1E-130.
     #[error("the number is too close to zero")]
     Underflow,
 }
 
-/// A number. Equal numbers are equal values, however they were written.
+/// A decimal number in normalized form, so that equal numbers compare equal regardless of notation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Number {
     negative: bool,
-    /// Without zeros at its end; 0 of zero.
+    /// Has no trailing zeros. 0 for zero.
     significand: u128,
-    /// The power of ten of the significand's last digit; 0 of zero.
+    /// The power of ten of the significand's last digit. 0 for zero.
     exponent: i16,
 }
 
@@ -83,7 +83,7 @@ impl Number {
         })
     }
 
-    /// Its significant digits, the most significant first; none of zero.
+    /// The significant digits, most significant first. Empty for zero.
     fn digits(&self) -> Vec<u8> {
         let mut digits = Vec::with_capacity(DIGITS_MAX);
         let mut rest = self.significand;
@@ -95,7 +95,7 @@ impl Number {
         digits
     }
 
-    /// The power of ten of its first digit; of zero, below that of any other.
+    /// The power of ten of the first digit. For zero, it is lower than for any other number.
     fn power(&self) -> i32 {
         match self.significand {
             0 => POWER_MIN - 1,
@@ -109,7 +109,7 @@ impl Number {
             .then_with(|| self.digits().cmp(&other.digits()))
     }
 
-    /// The same number on the other side of zero.
+    /// Returns the number with the opposite sign.
     #[must_use]
     pub fn negated(self) -> Self {
         Self {
@@ -118,7 +118,7 @@ impl Number {
         }
     }
 
-    /// The sum, if it is exact within the digits that a number has.
+    /// Returns the exact sum, or an error if it exceeds the precision or range of a number.
     pub fn plus(&self, other: &Self) -> Result<Self, NumberError> {
         if self.significand == 0 {
             return Ok(*other);
@@ -251,7 +251,7 @@ fn read_exponent(text: &[u8]) -> Result<i32, NumberError> {
 }
 
 impl fmt::Display for Number {
-    /// In plain notation, as DynamoDB gives numbers back.
+    /// Uses plain notation without an exponent, as DynamoDB does.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = String::new();
         if self.negative {
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_told_in_plain_notation() {
+    fn numbers_are_formatted_in_plain_notation() {
         for (written, told) in [
             ("0", "0"),
             ("-0.00", "0"),
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_is_refused() {
+    fn invalid_numbers_are_rejected() {
         for text in ["", "-", ".", "e5", "1e", "1e+", "1.2.3", " 1", "0x1", "NaN"] {
             assert_eq!(text.parse::<Number>(), Err(NumberError::Syntax), "{text:?}");
         }
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn order_is_that_of_the_bytes() {
+    fn sortable_bytes_preserve_numeric_order() {
         let rising = [
             "-1e125", "-20", "-12.5", "-12", "-1", "-0.5", "-1e-130", "0", "1e-130", "0.05", "0.5",
             "1", "1.2", "1.25", "2", "10", "12", "120", "1e125",

@@ -1,15 +1,16 @@
-//! Where something of a user is.
+//! Resource names that are scoped to an account and a region.
 
-/// Makes a type for the places of one kind of thing. Each kind has its own, so that a function is not looked for among video streams.
+/// Declares a type for the account, region and name of one kind of resource. Each kind has its own type, so that the
+/// compiler rejects a lookup of the wrong kind.
 ///
 /// ```
-/// levada_types::place!(
-///     /// Where a parcel is.
-///     Place
+/// levada_types::scoped_name!(
+///     /// Identifies a parcel.
+///     ParcelName
 /// );
-/// let place = Place::read("000000000000/us-east-1/a/b").unwrap();
-/// assert_eq!(place.name, "a/b");
-/// assert_eq!(place.to_string(), "000000000000/us-east-1/a/b");
+/// let parcel = ParcelName::read("000000000000/us-east-1/a/b").unwrap();
+/// assert_eq!(parcel.name, "a/b");
+/// assert_eq!(parcel.to_string(), "000000000000/us-east-1/a/b");
 /// ```
 #[macro_export]
 macro_rules! place {
@@ -17,16 +18,16 @@ macro_rules! place {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name {
-            /// Whose it is.
+            /// The owning account.
             pub account: $crate::AccountId,
-            /// The region that it was made in.
+            /// The resource's region.
             pub region: $crate::Region,
-            /// Its name.
+            /// The resource's name.
             pub name: String,
         }
 
         impl $name {
-            /// From its text, which is what rows are found by.
+            /// Parses `account/region/name`, the form that is used as a row key.
             pub fn read(text: &str) -> Option<Self> {
                 let mut parts = text.splitn(3, '/');
                 Some(Self {

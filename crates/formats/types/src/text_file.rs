@@ -1,6 +1,6 @@
-//! The text of a file as people save it: with a byte-order mark, or in the UTF-16 of Windows and of PowerShell's `>`.
+//! Decodes text files that have a byte-order mark, or that Windows or PowerShell's `>` saved as UTF-16.
 //!
-//! For configurations, which are small. The caller reads the file and passes its bytes.
+//! Intended for small files such as configuration. The caller reads the file and passes its bytes.
 
 use thiserror::Error;
 
@@ -25,7 +25,7 @@ pub enum NotText {
         /// The line, counted from 1.
         line: usize,
     },
-    /// Four bytes per character. No program saves files so by default.
+    /// UTF-32, which no common program writes by default.
     #[error("the file is UTF-32, which is not supported: save it as UTF-8")]
     Utf32,
 }
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
+    fn all_supported_encodings_decode_to_the_same_text() {
         for bytes in [
             TEXT.as_bytes().to_vec(),
             [UTF8_MARK, TEXT.as_bytes()].concat(),
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named_with_its_line() {
+    fn decoding_errors_report_the_line() {
         let latin = b"a = 1\nb = \"Gr\xfc\xdfe\"\n".to_vec();
         let error = text_of(latin).unwrap_err();
         let expected = NotText::NotUtf8 {

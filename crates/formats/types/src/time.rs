@@ -1,6 +1,6 @@
 //! Wall-clock time as the log carries it: whole milliseconds since 1970-01-01T00:00:00Z.
 //!
-//! A `Timestamp` is stamped by a partition's leader and never read from a clock below `replica`.
+//! A partition's leader assigns each `Timestamp`. Crates below `replica` never read one from a clock.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -11,9 +11,9 @@ use std::time::Duration;
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// The epoch itself; before any stamp.
+    /// The Unix epoch, which precedes every assigned timestamp.
     pub const ZERO: Self = Self(0);
-    /// A time that never comes.
+    /// A time that is later than any other.
     pub const NEVER: Self = Self(u64::MAX);
 
     /// From milliseconds since the epoch.
@@ -31,7 +31,7 @@ impl Timestamp {
         self.0 / 1000
     }
 
-    /// This time and `ms` milliseconds; stays at [`Timestamp::NEVER`] rather than wrap.
+    /// Adds `ms` milliseconds, saturating at [`Timestamp::NEVER`].
     pub const fn plus_millis(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }

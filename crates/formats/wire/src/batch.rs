@@ -1,5 +1,5 @@
-//! What batches of messages have in common, whichever the service: how many entries there may be, and what their
-//! ids are. Each service has its own words for what is wrong.
+//! Validation that SQS and SNS batches share: the number of entries and their IDs. Each service has its own error
+//! messages.
 
 use levada_types::limits::{BATCH_ENTRIES_MAX, BATCH_ENTRY_ID_LEN_MAX};
 use serde::Serialize;
@@ -7,12 +7,12 @@ use serde::Serialize;
 use crate::protocol::xml::XmlWriter;
 use crate::sqs::SqsError;
 
-/// What is wrong with a batch as a whole.
+/// An error that invalidates a whole batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchFault<'a> {
-    /// It has no entries.
+    /// The batch has no entries.
     Empty,
-    /// It has this many, which is too many.
+    /// The batch has too many entries. Contains the count.
     TooMany(usize),
     /// This id is empty, too long, or has other characters than letters, digits, `-` and `_`.
     InvalidId(&'a str),
@@ -44,22 +44,22 @@ pub fn check<'a>(ids: impl ExactSizeIterator<Item = &'a str>) -> Result<(), Batc
     Ok(())
 }
 
-/// An entry of a batch that failed, while others may not have.
+/// A failed entry of a batch. Other entries may have succeeded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct BatchResultErrorEntry {
-    /// The entry.
+    /// The entry's ID.
     pub id: String,
-    /// Whether the caller did wrong.
+    /// Whether the caller is at fault.
     pub sender_fault: bool,
     /// The Query protocol's code, in both protocols.
     pub code: String,
-    /// For people.
+    /// A human-readable message.
     pub message: String,
 }
 
 impl BatchResultErrorEntry {
-    /// An entry that was refused.
+    /// Creates an entry that was rejected with `error`.
     pub fn refused(id: impl Into<String>, error: &SqsError) -> Self {
         Self {
             id: id.into(),
@@ -69,7 +69,7 @@ impl BatchResultErrorEntry {
         }
     }
 
-    /// An entry that failed through a fault of ours, and may be sent again.
+    /// Creates an entry that failed with an internal error and can be retried.
     pub fn internal(id: impl Into<String>) -> Self {
         let error = crate::AwsError::internal_failure();
         Self {
@@ -80,7 +80,7 @@ impl BatchResultErrorEntry {
         }
     }
 
-    /// Writes its members.
+    /// Writes the entry's members as XML.
     pub fn write(&self, xml: &mut XmlWriter) {
         xml.text_element("Id", &self.id);
         xml.text_element("Code", &self.code);

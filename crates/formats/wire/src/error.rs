@@ -1,18 +1,18 @@
-//! The error that every service's errors become before they are encoded, and the errors that belong
-//! to no service: protocol, authentication, load and faults of our own.
+//! The common error type that all service errors convert to before encoding, and the errors that belong to no service:
+//! protocol, authentication, overload and internal errors.
 //!
-//! A service keeps its own vocabulary (`sqs::SqsError`) and converts into [`AwsError`].
+//! Each service has its own error type, such as `sqs::SqsError`, which converts into [`AwsError`].
 
 use std::borrow::Cow;
 
 use thiserror::Error;
 
-/// Whose fault an error is. Clients retry a receiver's.
+/// The party at fault for an error. Clients retry receiver faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The caller's: sending the same again gives the same error.
+    /// The caller is at fault, so a retry gives the same error.
     Sender,
-    /// Ours.
+    /// The server is at fault.
     Receiver,
 }
 
@@ -36,21 +36,21 @@ pub struct AwsError {
     pub query_code: &'static str,
     /// HTTP status.
     pub status: u16,
-    /// Whose fault it is.
+    /// The party at fault.
     pub fault: Fault,
-    /// For people. Empty where AWS sends none.
+    /// A human-readable message. Empty if AWS sends none.
     pub message: Cow<'static, str>,
     /// Whether an account's quota caused it. Such an error has the same code as other throttling.
     pub is_account_quota: bool,
-    /// What the Query protocol says instead, where AWS words it otherwise there.
+    /// Replaces `message` in the Query protocol, if AWS uses different wording there.
     pub query_message: Option<&'static str>,
 }
 
-/// What helps a program that needs services of other servers, too.
+/// Advice for applications that also call services on other endpoints.
 const ADDRESS_BY_SERVICE: &str = "Set Levada's endpoint per service (AWS_ENDPOINT_URL_SQS, AWS_ENDPOINT_URL_SNS and so on), because AWS_ENDPOINT_URL applies to all services.";
 
 impl AwsError {
-    /// The caller is at fault.
+    /// Creates an error for which the caller is at fault.
     pub const fn sender(
         json_type: &'static str,
         query_code: &'static str,
@@ -68,7 +68,7 @@ impl AwsError {
         }
     }
 
-    /// `X-Amz-Target` names no action that we have.
+    /// `X-Amz-Target` names an unknown action.
     pub fn unknown_operation() -> Self {
         Self::sender(
             "com.amazon.coral.service#UnknownOperationException",
@@ -86,7 +86,8 @@ impl AwsError {
         }
     }
 
-    /// `X-Amz-Target` names a service that is not here. AWS has no words for it: there each service has an address of its own.
+    /// `X-Amz-Target` names an unsupported service. AWS has no such error, because each of its services has its own
+    /// endpoint.
     pub fn unknown_service(name: &str) -> Self {
         Self {
             message: format!("Levada does not serve {name}. {ADDRESS_BY_SERVICE}").into(),
@@ -104,7 +105,7 @@ impl AwsError {
         )
     }
 
-    /// A request that asks for nothing, such as a browser's at a queue's URL.
+    /// The request names no action, such as a browser's request for a queue URL.
     pub fn no_operation() -> Self {
         Self {
             status: 404,
@@ -112,7 +113,7 @@ impl AwsError {
         }
     }
 
-    /// `Action` names no action that we have, or none that the address can do.
+    /// `Action` is unknown, or is not valid for this URL.
     pub fn invalid_action(action: &str) -> Self {
         let message = format!("The action {action} is not valid for this endpoint.");
         Self::sender(
@@ -134,7 +135,7 @@ impl AwsError {
         )
     }
 
-    /// The body is not what the protocol says: broken JSON, or a value of the wrong type.
+    /// The body is malformed: invalid JSON, or a value of the wrong type.
     pub fn serialization(message: impl Into<Cow<'static, str>>) -> Self {
         Self::sender(
             "com.amazon.coral.service#SerializationException",
@@ -144,7 +145,7 @@ impl AwsError {
         )
     }
 
-    /// What violates a service's model, in the words of those that speak JSON.
+    /// The request violates a service's model. Used by the services with a JSON protocol.
     pub fn validation_exception(message: impl Into<Cow<'static, str>>) -> Self {
         Self::sender(
             "com.amazon.coral.validate#ValidationException",
@@ -154,7 +155,7 @@ impl AwsError {
         )
     }
 
-    /// The body or the header is longer than we read. What SQS answers is not documented.
+    /// The body or a header exceeds the size limit. The response of SQS in this case is not documented.
     pub fn request_entity_too_large(limit_bytes: usize) -> Self {
         let message = format!("Request size exceeds the limit of {limit_bytes} bytes.");
         Self::sender(
@@ -176,7 +177,7 @@ impl AwsError {
         )
     }
 
-    /// The signature's header lacks a part.
+    /// The `Authorization` header lacks a required component.
     pub fn incomplete_signature(message: impl Into<Cow<'static, str>>) -> Self {
         Self::sender(
             "com.amazon.coral.service#IncompleteSignatureException",
@@ -186,7 +187,7 @@ impl AwsError {
         )
     }
 
-    /// There is no signature where one is needed.
+    /// The request requires a signature and has none.
     pub fn missing_authentication_token() -> Self {
         let message = "Request is missing Authentication Token";
         Self::sender(
@@ -208,7 +209,7 @@ impl AwsError {
         )
     }
 
-    /// The signature is not one of this request, now, for this service.
+    /// The signature is not valid for this request, time or service.
     pub fn wrong_signature(message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             message: message.into(),
@@ -216,7 +217,7 @@ impl AwsError {
         }
     }
 
-    /// The token of a temporary key has had its time.
+    /// The session token has expired.
     pub fn expired_token() -> Self {
         Self::sender(
             "com.amazon.coral.service#ExpiredTokenException",
@@ -237,7 +238,7 @@ impl AwsError {
         )
     }
 
-    /// A policy forbids it.
+    /// A policy denies the request.
     pub fn access_denied(message: impl Into<Cow<'static, str>>) -> Self {
         Self::sender(
             "com.amazon.coral.service#AccessDeniedException",
@@ -247,7 +248,7 @@ impl AwsError {
         )
     }
 
-    /// A bound of this server was reached; the caller should slow down.
+    /// A server limit was reached, and the caller should slow down.
     pub fn throttling() -> Self {
         Self::sender(
             "com.amazon.coral.service#ThrottlingException",
@@ -270,7 +271,7 @@ impl AwsError {
         }
     }
 
-    /// A fault of ours; the log has the request id.
+    /// An internal error. The log contains the request ID.
     pub fn internal_failure() -> Self {
         Self {
             json_type: "com.amazon.coral.service#InternalFailure",

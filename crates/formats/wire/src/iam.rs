@@ -1,35 +1,35 @@
-//! The errors of IAM, and of STS where it says the same.
+//! IAM errors, and the STS errors with the same codes.
 
 use std::borrow::Cow;
 
 use crate::error::{AwsError, Fault};
 
-/// An error that a management call can end in.
+/// An error code of IAM or STS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IamErrorKind {
-    /// There is nothing of that name.
+    /// The entity does not exist.
     NoSuchEntity,
     /// The name is taken.
     EntityAlreadyExists,
-    /// Something that depends on it must go first.
+    /// Dependent resources must be deleted first.
     DeleteConflict,
-    /// There may be no more of them.
+    /// A quota was exceeded.
     LimitExceeded,
-    /// The document is no policy, or none of this kind.
+    /// The policy document is invalid, or is of the wrong kind.
     MalformedPolicyDocument,
-    /// Only the service that it is for changes it.
+    /// Only the linked service can modify the entity.
     UnmodifiableEntity,
-    /// A value that the action does not take.
+    /// A value is invalid for this action.
     InvalidInput,
-    /// A value that does not go with others.
+    /// A value conflicts with other parameters.
     InvalidParameterValue,
-    /// A value that no action takes.
+    /// A value violates a constraint of the model.
     ValidationError,
-    /// The caller may not.
+    /// The caller is not authorized.
     AccessDenied,
-    /// An identity provider's token that is not good.
+    /// The identity provider's token is invalid.
     InvalidIdentityToken,
-    /// One that was.
+    /// The identity provider's token has expired.
     ExpiredToken,
 }
 

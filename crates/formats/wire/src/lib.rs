@@ -1,4 +1,4 @@
-//! The AWS protocols .
+//! The AWS wire protocols.
 //!
 //! [`Route`] finds the service and action of a request among the [`Api`]s that it is given. The hand-tuned codecs of SQS, SNS, Kinesis
 //! and DynamoDB are in those services, and are built from [`protocol`] and [`model`].

@@ -1,6 +1,6 @@
-//! Words on the wire: closed sets of names, each an enum whose variants are spelt as the wire spells them, and yes or no.
+//! Enums whose variants are spelled as on the wire, and parsing of boolean attribute values.
 
-/// A yes-or-no value, which AWS takes in any letter case: `True` is how Python spells one.
+/// Parses `true` or `false` in any letter case, as AWS does. Python clients send `True`.
 pub fn yes_or_no(text: &str) -> Option<bool> {
     if text.eq_ignore_ascii_case("true") {
         Some(true)
@@ -11,7 +11,7 @@ pub fn yes_or_no(text: &str) -> Option<bool> {
     }
 }
 
-/// An enum `Action` of a service's actions: as [`names!`], with `name` besides.
+/// Declares a service's `Action` enum. Like [`names!`], and adds `name`.
 #[macro_export]
 macro_rules! action_names {
     ($($name:ident),* $(,)?) => {
@@ -32,7 +32,7 @@ macro_rules! action_names {
     };
 }
 
-/// An enum of names: `ALL`, `from_name`, `as_str`.
+/// Declares an enum with `ALL`, `from_name` and `as_str`.
 #[macro_export]
 macro_rules! names {
     ($(#[$doc:meta])* $names:ident { $($name:ident),* $(,)? }) => {
@@ -43,10 +43,10 @@ macro_rules! names {
         }
 
         impl $names {
-            /// All of them.
+            /// All variants.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
-            /// By its name on the wire, exact to the case.
+            /// The variant with this name on the wire. The comparison is case-sensitive.
             pub fn from_name(name: &str) -> Option<Self> {
                 match name { $(stringify!($name) => Some(Self::$name),)* _ => None }
             }

@@ -1,7 +1,6 @@
-//! Texts that mean nothing to a client and that it gives back as they are: shard iterators, page tokens, sequence numbers,
-//! receipt handles. Between the two stands a shell, which prints them as it prints any text: in the quotes of JSON
-//! (`--query ShardIterator` of the AWS CLI), in those of its own, with the end of the line. AWS takes an iterator in quotes,
-//! as was recorded, and none of these texts holds a quote or white space itself.
+//! Opaque tokens that a client sends back: shard iterators, page tokens, sequence numbers and receipt handles. Shell
+//! scripts often leave JSON quotes (from `--query ShardIterator` in the AWS CLI), shell quotes or a newline around
+//! them. AWS was recorded to accept a quoted iterator, and no token contains quotes or whitespace itself.
 
 use std::ops::Deref;
 
@@ -10,7 +9,7 @@ use serde::de::Deserializer;
 use crate::protocol::json;
 use crate::protocol::member::Member;
 
-/// The text without the white space and the quotes around it.
+/// Removes surrounding whitespace and quotes.
 pub fn unquoted(printed: &str) -> &str {
     let mut text = printed.trim();
     while let Some(inner) = ['"', '\''].iter().find_map(|quote| {
@@ -22,7 +21,7 @@ pub fn unquoted(printed: &str) -> &str {
     text
 }
 
-/// Such a text as a member of a request whose form is looked at.
+/// A request member that is unquoted before its format is validated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Printed(Box<str>);
 
@@ -56,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_and_ends_of_lines_are_the_shells() {
+    fn surrounding_quotes_and_newlines_are_removed() {
         for printed in [
             "AAAB+/=",
             "\"AAAB+/=\"",

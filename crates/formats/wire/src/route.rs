@@ -1,7 +1,7 @@
 //! Determines the service, protocol and action of a request.
 //!
-//! All services share one URL. The path, `X-Amz-Target`, `Action` and the signature's scope tell them apart. A request that
-//! matches no service gets its error in SQS's format.
+//! All services share one URL. The path, `X-Amz-Target`, `Action` and the signature's scope distinguish them. A request
+//! that matches no service gets its error in SQS's format.
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -328,7 +328,7 @@ fn target(headers: &HeaderMap) -> Option<(&str, &str)> {
     (!is_form).then(|| target.rsplit_once('.').unwrap_or((target, "")))
 }
 
-/// A name that is given as text is parsed at each lookup.
+/// Parsed once, because a header name given as a string is parsed on every lookup.
 static TARGET: HeaderName = HeaderName::from_static(protocol::TARGET);
 
 /// The content type of a form.
@@ -342,7 +342,7 @@ fn content_type(headers: &HeaderMap) -> &str {
         .trim_start()
 }
 
-/// How the Query protocol is answered: in XML, unless `Accept` names JSON before it. Weights (`q=`) are not looked at.
+/// The response format of a Query request: XML, unless `Accept` lists JSON first. Weights (`q=`) are ignored.
 fn query_protocol(headers: &HeaderMap) -> Protocol {
     let accepted = headers.get_all(header::ACCEPT).into_iter();
     let first = accepted
@@ -357,7 +357,7 @@ fn query_protocol(headers: &HeaderMap) -> Protocol {
     first.unwrap_or(Protocol::Query)
 }
 
-/// The protocol of a request with `X-Amz-Target`. What is none of ours is taken for JSON 1.0.
+/// The protocol of a request with `X-Amz-Target`. An unknown content type is treated as JSON 1.0.
 fn protocol_of_content_type(headers: &HeaderMap) -> Protocol {
     let content_type = content_type(headers);
     [Protocol::Json11, Protocol::Cbor11]

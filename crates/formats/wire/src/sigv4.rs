@@ -1,7 +1,7 @@
-//! AWS Signature Version 4: who says they are calling, for which region and service, and whether it is true.
+//! AWS Signature Version 4: parses a request's credentials and scope, and verifies its signature.
 //!
-//! [`parse`] reads the `Authorization` header, or the query of a presigned URL. [`Signature::terms`] and [`Signature::verify`] say
-//! whether to believe it.
+//! [`parse`] reads the `Authorization` header, or the query of a presigned URL. [`Signature::terms`] and
+//! [`Signature::verify`] validate the result.
 
 mod canonical;
 mod s3;
@@ -20,7 +20,7 @@ pub use verify::{SigningKey, Terms};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
-/// A signature and what it is of.
+/// A parsed signature with its credential scope.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signature {
     /// The access key's id.
@@ -31,16 +31,16 @@ pub struct Signature {
     pub region: String,
     /// The scope's service, such as `sqs`.
     pub service: String,
-    /// The headers that were signed, small letters, in order, with semicolons between them.
+    /// The names of the signed headers: lowercase, sorted and separated by semicolons.
     pub signed_headers: String,
-    /// Hexadecimal.
+    /// The signature in hexadecimal.
     pub signature: String,
     /// Whether it came in the query of a presigned URL.
     pub presigned: bool,
 }
 
 impl Signature {
-    /// The caller's account: an access key of 12 digits is one itself, and any other key belongs to
+    /// The caller's account. An access key of 12 digits is used as the account ID, and any other key belongs to
     /// `default`.
     pub fn account(&self, default: AccountId) -> AccountId {
         self.access_key.parse().unwrap_or(default)
@@ -134,7 +134,7 @@ fn assemble(
     signature: &str,
     presigned: bool,
 ) -> Result<Signature, AwsError> {
-    // The key may hold slashes, in theory; the scope behind it never does.
+    // In theory the access key may contain slashes, but the scope after it never does.
     let mut parts = credential.rsplitn(5, '/');
     let scope = (
         parts.next(),
@@ -188,8 +188,8 @@ mod tests {
     }
 
     #[test]
-    fn a_header_is_read() {
-        // As boto3 writes it, and as others do: without spaces, and in another order.
+    fn authorization_header_is_parsed() {
+        // boto3's format, and those of other clients: without spaces, and in a different order.
         for value in [
             "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20260823/eu-west-3/sqs/aws4_request, SignedHeaders=content-type;host;x-amz-date, Signature=5d672d79",
             "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20260823/eu-west-3/sqs/aws4_request,SignedHeaders=content-type;host;x-amz-date,Signature=5d672d79",
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_presigned_url_is_read() {
+    fn presigned_url_is_parsed() {
         let signature = from_query(
             "Action=ListQueues&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=000000000042%2F20260823%2Fus-east-1%2Fsqs%2Faws4_request&X-Amz-Date=20260823T000000Z&X-Amz-Expires=60&X-Amz-SignedHeaders=host&X-Amz-Signature=ab",
         )
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_no_account_belongs_to_the_default() {
+    fn non_numeric_access_key_maps_to_default_account() {
         let default = "000000000007".parse().unwrap();
         for (key, account) in [
             ("AKIDEXAMPLE", "000000000007"),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn no_signature_is_none() {
+    fn unsigned_request_has_no_signature() {
         assert_eq!(
             parse(&Uri::from_static("/"), &HeaderMap::new()).unwrap(),
             None
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_that_lacks_a_part_is_refused() {
+    fn incomplete_signature_is_rejected() {
         let scope = "20260823/us-east-1/sqs/aws4_request";
         for (value, part) in [
             ("Basic dXNlcg==".to_owned(), "AWS4-HMAC-SHA256"),
@@ -288,7 +288,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_header_is_read_or_refused(value in "[ -~]{0,120}", rest in "[ -~]{0,120}") {
+        fn parsing_arbitrary_header_never_panics(value in "[ -~]{0,120}", rest in "[ -~]{0,120}") {
             let _ = from_header(&value);
             let _ = from_header(&format!("AWS4-HMAC-SHA256 {value}, Credential={rest}"));
         }

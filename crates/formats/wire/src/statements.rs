@@ -1,17 +1,16 @@
-//! A resource's policy as `AddPermission` and `RemovePermission` change it: one statement a label.
+//! Edits the policy of a queue or topic for `AddPermission` and `RemovePermission`. Each label is one statement.
 //!
-//! What a policy means is another crate's; here it is JSON with a list of statements. Queues and topics both have
-//! one.
+//! This module treats a policy as JSON with a list of statements. The `levada-policy` crate evaluates it.
 
 use levada_types::AccountId;
 use serde_json::{Map, Value, json};
 
-/// A policy: its statements, and what else its document holds.
+/// A policy document and its statements.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Statements {
     document: Map<String, Value>,
     list: Vec<Value>,
-    /// It was read with one statement that stood for itself.
+    /// Whether `Statement` was a single object instead of a list.
     was_single: bool,
 }
 
@@ -28,7 +27,7 @@ impl Statements {
         }
     }
 
-    /// The policy that the text is; `None` if it is none.
+    /// Parses a policy. Returns `None` if the text is not a policy document.
     pub fn parse(text: &str) -> Option<Self> {
         let Ok(Value::Object(mut document)) = crate::protocol::tree::from_slice(text.as_bytes())
         else {
@@ -46,7 +45,7 @@ impl Statements {
         })
     }
 
-    /// A policy as AWS answers it that was read from `text`: as it was set, but always with a list of statements.
+    /// The policy as AWS returns it: the original `text`, except that `Statement` is always a list.
     pub fn into_answered(self, text: &str) -> String {
         if self.was_single {
             self.into_text()
@@ -55,14 +54,15 @@ impl Statements {
         }
     }
 
-    /// The text of a policy whose only statement stands without a list, with one, as it is read of AWS; `None` of any other.
+    /// If `Statement` is a single object, returns the policy with it wrapped in a list, as AWS does. Otherwise returns
+    /// `None`.
     pub fn listed(text: &str) -> Option<String> {
         let document: Value = serde_json::from_str(text).ok()?;
         let is_alone = document.get("Statement")?.is_object();
         is_alone.then(|| Self::parse(text).map(Self::into_text))?
     }
 
-    /// How many there are.
+    /// The number of statements.
     #[expect(
         clippy::len_without_is_empty,
         reason = "callers only compare it with a limit"
@@ -76,12 +76,12 @@ impl Statements {
         self.list.iter()
     }
 
-    /// Whether one has this label.
+    /// Whether a statement has this label.
     pub fn has(&self, label: &str) -> bool {
         self.list.iter().any(|s| has_label(s, label))
     }
 
-    /// Takes those of this label away. Whether there were any.
+    /// Removes the statements with this label. Returns whether there were any.
     pub fn remove(&mut self, label: &str) -> bool {
         let before = self.list.len();
         self.list.retain(|s| !has_label(s, label));
@@ -120,7 +120,7 @@ impl Statements {
     }
 }
 
-/// The root user of an account, as policies of that partition of AWS name it.
+/// The ARN of an account's root user in the given AWS partition.
 pub fn root_arn(partition: &str, account: AccountId) -> String {
     format!("arn:{partition}:iam::{account}:root")
 }
@@ -129,7 +129,7 @@ fn has_label(statement: &Value, label: &str) -> bool {
     statement.get("Sid").and_then(Value::as_str) == Some(label)
 }
 
-/// AWS writes a list of one as its element.
+/// AWS writes a one-element list as a plain string.
 fn one_or_many(mut texts: Vec<String>) -> Value {
     match texts.len() {
         1 => Value::String(texts.remove(0)),

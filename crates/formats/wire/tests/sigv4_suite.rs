@@ -1,4 +1,4 @@
-//! AWS's test suite of Signature Version 4, as it comes with the crate `aws-sigv4` (Apache-2.0): each signed request is checked.
+//! Runs AWS's Signature Version 4 test suite, which ships with the `aws-sigv4` crate (Apache-2.0).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use levada_types::calendar::BasicTime;
 use levada_wire::sigv4::{self, Signed, SigningKey};
 use serde_json::Value;
 
-/// The folder of the cases, in Cargo's copy of the crate.
+/// The directory of the test cases in Cargo's copy of the crate.
 fn suite() -> PathBuf {
     let arguments = ["metadata", "--format-version=1", "--locked"];
     let told = Command::new(env!("CARGO"))
@@ -24,10 +24,10 @@ fn suite() -> PathBuf {
     Path::new(manifest).with_file_name("aws-signing-test-suite/v4")
 }
 
-/// Checks a request as the suite writes it down; an error says why it is refused.
+/// Verifies a request in the suite's text format. The error is the reason for the rejection.
 fn check(request: &str, context: &Value) -> Result<(), String> {
     let (head, body) = request.split_once("\n\n").unwrap_or((request, ""));
-    // A line that begins with a space goes on with the value before it.
+    // A line that starts with a space continues the previous header value.
     let head = head.replace("\n ", " ");
     let mut lines = head.lines();
     let (method, target) = lines.next().unwrap().split_once(' ').unwrap();
@@ -62,16 +62,16 @@ fn check(request: &str, context: &Value) -> Result<(), String> {
 }
 
 #[test]
-fn what_aws_signs_is_taken() {
+fn aws_test_suite_signatures_verify() {
     let (mut taken, mut refused) = (0, Vec::new());
     for case in fs::read_dir(suite()).unwrap() {
         let case = case.unwrap().path();
-        // Without one the secret is not known.
+        // The secret key is in the context file.
         let Ok(context) = fs::read(case.join("context.json")) else {
             continue;
         };
         let context: Value = serde_json::from_slice(&context).unwrap();
-        // Only S3 signs a path as it is.
+        // Only S3 signs paths without normalization.
         if context["normalize"] == false {
             continue;
         }
@@ -89,7 +89,7 @@ fn what_aws_signs_is_taken() {
         // A space in the request line is not HTTP.
         "get-space-normalized, header: invalid uri character",
         "get-space-normalized, query: invalid uri character",
-        // The token is added to a URL that is signed already. Here the whole query must be signed.
+        // The suite adds the token after signing the URL. Levada requires the whole query to be signed.
         "post-sts-header-after, query: SignatureDoesNotMatch",
     ];
     assert_eq!(refused, expected);

@@ -4,7 +4,7 @@
 
 use super::{JsonError, Reader, Token};
 
-/// The same JSON without whitespace, or why it is not JSON.
+/// Removes the whitespace between tokens. Fails if the text is not valid JSON.
 pub fn compact(text: &str) -> Result<String, JsonError> {
     let mut reader = Reader::new(text);
     let mut out = String::with_capacity(text.len());
@@ -33,7 +33,7 @@ pub fn compact(text: &str) -> Result<String, JsonError> {
     }
 }
 
-/// A string in quotes, with only those characters escaped that have to be.
+/// Writes a quoted string, escaping only the characters that require it.
 fn write_string(out: &mut String, text: &str) {
     out.push('"');
     for found in text.chars() {
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blanks_go_and_texts_stay() {
+    fn compact_removes_whitespace_outside_strings() {
         let text =
             " { \"a b\" : [ 1.50 , \"x\\u0041\\n\\\"\" , { } , [ ] , null ] , \"c\" : true } ";
         let wanted = r#"{"a b":[1.50,"xA\n\"",{},[],null],"c":true}"#;
@@ -65,9 +65,9 @@ mod tests {
         assert_eq!(compact(wanted).as_deref(), Ok(wanted));
     }
 
-    /// Messages and positions are Jackson's; the first two are recorded answers of AWS.
+    /// Messages and positions match Jackson's. The first two were recorded from AWS.
     #[test]
-    fn errors_are_told_as_jackson_tells_them() {
+    fn error_messages_match_jackson() {
         let source =
             "[Source: REDACTED (`StreamReadFeature.INCLUDE_SOURCE_IN_LOCATION` disabled); line:";
         let a_name = "was expecting double-quote to start field name";
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_pair_is_a_replacement() {
+    fn unpaired_surrogate_becomes_replacement_character() {
         assert_eq!(compact(r#""\ud83d\ude00""#).as_deref(), Ok("\"😀\""));
         assert_eq!(
             compact(r#""\ud83dx\udc00""#).as_deref(),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn depth_is_bounded() {
+    fn excessive_depth_is_rejected() {
         let deep = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         assert!(compact(&deep(1_000)).is_ok());
         assert!(compact(&deep(1_001)).is_err());

@@ -1,11 +1,11 @@
-//! Errors of the parser, with Jackson's messages and its form of a position.
+//! Parse errors, with Jackson's messages and position format.
 
-/// Characters of the text that an error quotes, as Jackson does.
+/// Maximum number of source characters that an error quotes, as in Jackson.
 const QUOTED_CHARS: usize = 500;
-/// Stands in place of the text in an error about a text that is not JSON, as with AWS.
+/// Replaces the source text in a syntax error, as on AWS.
 const LEFT_OUT: &str = "REDACTED (`StreamReadFeature.INCLUDE_SOURCE_IN_LOCATION` disabled)";
 
-/// A text that is not JSON.
+/// A JSON syntax error.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JsonError {
     message: String,
@@ -18,7 +18,7 @@ impl JsonError {
         Self { message, at }
     }
 
-    /// The message for the caller: what is wrong, then where in the text.
+    /// Formats the error message, followed by the location in `text`.
     pub fn described(&self, text: &str) -> String {
         format!("{}\n at {}", self.message, placed(text, self.at))
     }
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_text_is_quoted_in_part() {
+    fn long_source_text_is_truncated_in_errors() {
         let told = located(&format!("[{}", " ".repeat(600)), 601);
         assert!(told.ends_with("\"[truncated 101 chars]; line: 1, column: 602]"));
     }

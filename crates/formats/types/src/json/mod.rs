@@ -1,9 +1,9 @@
 //! A pull parser for JSON whose errors have the messages and positions of Jackson, a JSON parser for Java.
 //!
-//! AWS parses policies with Jackson and passes its messages on to the caller, "line: 1, column: 10" included. So an
-//! error's position is where Jackson would have read to: when it returns a field's name it has already read the token
-//! of the value, but of a string only the opening quote until the caller asks for the text. Nothing recurses; the
-//! depth is bounded.
+//! AWS parses policies with Jackson and returns its messages to the caller, including "line: 1, column: 10". An error's
+//! position must therefore match how far Jackson would have read. When Jackson returns a field name, it has already
+//! read the value's token; for a string, it reads only the opening quote until the caller requests the text. The parser
+//! does not recurse, and the depth is limited.
 
 mod compact;
 mod error;
@@ -73,13 +73,13 @@ struct Open {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Expect {
-    /// The one value of the text.
+    /// The top-level value.
     Root,
     /// The first entry of the innermost open object or array, or its end.
     First,
     /// A comma and an entry, or the end.
     Next,
-    /// Nothing more.
+    /// The end of the input.
     Nothing,
 }
 
@@ -90,13 +90,13 @@ struct Ahead<'a> {
     location: usize,
 }
 
-/// Reads a text from its beginning. A clone continues from the same place, independently.
+/// A pull parser over one text. A clone continues independently from the same position.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     text: &'a str,
-    /// Byte offset of what is read next.
+    /// Byte offset of the next character to read.
     at: usize,
-    /// Byte offset that an error about the last token has.
+    /// Byte offset to report in an error about the last token.
     location: usize,
     ahead: Option<Ahead<'a>>,
     open: Vec<Open>,
@@ -104,7 +104,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads this text.
+    /// Creates a reader at the start of `text`.
     pub fn new(text: &'a str) -> Self {
         Self {
             text,
@@ -116,19 +116,19 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The byte offset that an error about the last token has.
+    /// The byte offset to report in an error about the last token.
     pub fn location(&self) -> usize {
         self.location
     }
 
-    /// To be called when the caller has used the last token's text: from then on Jackson reports errors behind it.
+    /// Call this after using the last token's text. From then on, Jackson reports errors at the end of that token.
     pub fn read_text(&mut self) {
         if self.ahead.is_none() {
             self.location = self.at;
         }
     }
 
-    /// The next token; after the last one always [`Token::End`].
+    /// Returns the next token, or [`Token::End`] at the end of the input.
     #[expect(clippy::should_implement_trait, reason = "an error ends the text")]
     pub fn next(&mut self) -> Result<Token<'a>, JsonError> {
         if let Some(ahead) = self.ahead.take() {
@@ -228,7 +228,7 @@ impl<'a> Reader<'a> {
         };
     }
 
-    /// Reads the token with which a value begins.
+    /// Reads the first token of a value.
     fn value(&mut self) -> Result<Token<'a>, JsonError> {
         let start = self.at;
         let token = match self.peek() {

@@ -1,11 +1,11 @@
-//! Reads strings, numbers and literals of JSON, and makes the errors about them.
+//! Scans JSON strings, numbers and literals, and builds the related errors.
 
 use std::borrow::Cow;
 
 use super::error::{JsonError, placed};
 use super::{Open, Reader, Token};
 
-/// What Jackson says may stand where a value is expected.
+/// Jackson's description of the tokens that can start a value.
 const VALUES: &str = "(JSON String, Number, Array, Object or token 'null', 'true' or 'false')";
 
 impl<'a> Reader<'a> {
@@ -23,7 +23,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A string whose opening quote is next.
+    /// Reads a string, starting at its opening quote.
     pub(super) fn string(&mut self) -> Result<Cow<'a, str>, JsonError> {
         let start = self.at + 1;
         self.at = start;
@@ -72,7 +72,7 @@ impl<'a> Reader<'a> {
         self.text.get(from..to).unwrap_or_default()
     }
 
-    /// The character that an escape stands for. Its backslash was read already.
+    /// Decodes an escape sequence whose backslash was already read.
     fn escaped(&mut self) -> Result<char, JsonError> {
         let Some(found) = self.peek() else {
             return Err(self.at_end("Unexpected end-of-input in character escape sequence"));
@@ -155,7 +155,7 @@ impl<'a> Reader<'a> {
         Ok(self.slice(start, self.at))
     }
 
-    /// One digit or more.
+    /// Consumes one or more digits.
     fn digits(&mut self) -> Result<(), JsonError> {
         let start = self.at;
         while let Some(b'0'..=b'9') = self.byte() {
@@ -228,7 +228,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A character as Jackson names it.
+/// Formats a character as Jackson does in error messages.
 fn named(found: char) -> String {
     let code = u32::from(found);
     if found.is_control() {

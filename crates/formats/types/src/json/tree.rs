@@ -15,11 +15,11 @@ pub enum Json {
     Null,
     /// An array.
     List(Vec<Json>),
-    /// An object's fields in the order of the text, no name twice.
+    /// An object's fields in source order. Names are unique.
     Object(Vec<(String, Json)>),
 }
 
-/// Parses a text that is nested at most `depth_max` levels deep, or says what is wrong with it.
+/// Parses JSON that is nested at most `depth_max` levels deep. The error is a message for the user.
 pub fn tree(text: &str, depth_max: usize) -> Result<Json, String> {
     let mut builder = Builder {
         text,

@@ -1,7 +1,6 @@
-//! What DynamoDB answers when it refuses: every exception that an action of ours gives, and the wordings that several
-//! share.
+//! DynamoDB errors: every exception that Levada returns, and the messages that several actions share.
 //!
-//! The names are those of the public model. Wordings are AWS's as clients quote them; a comment marks those written
+//! The names come from the public model. The messages are AWS's, as quoted by clients; a comment marks those written
 //! from memory.
 
 use std::borrow::Cow;
@@ -39,36 +38,36 @@ macro_rules! kinds {
 kinds! {
     /// A condition does not hold.
     ConditionalCheckFailed, "com.amazonaws.dynamodb.v20120810", "ConditionalCheckFailedException";
-    /// A transaction's token stands for another one.
+    /// A transaction's token was already used with different parameters.
     IdempotentParameterMismatch, "com.amazonaws.dynamodb.v20120810", "IdempotentParameterMismatchException";
     /// No memory is left for items.
     ItemCollectionSizeLimitExceeded, "com.amazonaws.dynamodb.v20120810", "ItemCollectionSizeLimitExceededException";
-    /// A bound of the account.
+    /// An account quota was exceeded.
     LimitExceeded, "com.amazonaws.dynamodb.v20120810", "LimitExceededException";
     /// A table has no policy, or not the one expected.
     PolicyNotFound, "com.amazonaws.dynamodb.v20120810", "PolicyNotFoundException";
-    /// Too much at one time.
+    /// The request was throttled.
     ProvisionedThroughputExceeded, "com.amazonaws.dynamodb.v20120810", "ProvisionedThroughputExceededException";
-    /// It exists already, or is in a state in which it cannot be changed.
+    /// The table already exists, or its state does not allow the change.
     ResourceInUse, "com.amazonaws.dynamodb.v20120810", "ResourceInUseException";
     /// No such table or index.
     ResourceNotFound, "com.amazonaws.dynamodb.v20120810", "ResourceNotFoundException";
-    /// No such table, in the words of the actions on backups.
+    /// The table does not exist. Only the backup actions use this code.
     TableNotFound, "com.amazonaws.dynamodb.v20120810", "TableNotFoundException";
-    /// None of a transaction's writes was done.
+    /// The transaction was canceled, and none of its writes was applied.
     TransactionCanceled, "com.amazonaws.dynamodb.v20120810", "TransactionCanceledException";
-    /// The request makes no sense.
+    /// The request is invalid.
     Validation, "com.amazon.coral.validate", "ValidationException";
 }
 
-/// Why one of a transaction's writes was not done; a code of `None` is that of one that would have been.
+/// The outcome of one write in a canceled transaction. The code `None` means that the write would have succeeded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CancellationReason {
     /// AWS's code.
     pub code: &'static str,
-    /// For people.
+    /// A human-readable message.
     pub message: Option<String>,
-    /// The item, if it was asked for.
+    /// The item, if the request specified that it be returned.
     pub item: Option<EncodedItem>,
 }
 
@@ -86,22 +85,22 @@ impl Serialize for CancellationReason {
     }
 }
 
-/// An answer of refusal.
+/// A DynamoDB error response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {message}", kind.name())]
 pub struct DynamoDbError {
     /// The exception.
     pub kind: DynamoDbErrorKind,
-    /// For people.
+    /// A human-readable message.
     pub message: Cow<'static, str>,
-    /// The item that did not meet a condition, if it was asked for.
+    /// The item that failed a condition, if the request specified that it be returned.
     pub item: Option<Box<Item>>,
-    /// Of each of a transaction's writes, in order.
+    /// The outcome of each write of a canceled transaction, in order.
     pub reasons: Vec<CancellationReason>,
 }
 
 impl DynamoDbError {
-    /// An exception with its wording.
+    /// Creates an error with a message.
     pub fn new(kind: DynamoDbErrorKind, message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             kind,
@@ -116,7 +115,7 @@ impl DynamoDbError {
         Self::new(DynamoDbErrorKind::Validation, message)
     }
 
-    /// `ValidationException` of a parameter.
+    /// A `ValidationException` for an invalid parameter value.
     pub fn invalid(what: impl std::fmt::Display) -> Self {
         Self::validation(format!("One or more parameter values were invalid: {what}"))
     }
@@ -146,7 +145,7 @@ impl DynamoDbError {
         }
     }
 
-    /// None of a transaction's writes was done.
+    /// The error for a canceled transaction.
     pub fn canceled(reasons: Vec<CancellationReason>) -> Self {
         let codes: Vec<&str> = reasons.iter().map(|reason| reason.code).collect();
         let message = format!(
@@ -159,14 +158,14 @@ impl DynamoDbError {
         }
     }
 
-    /// The answer, in JSON 1.0.
+    /// Encodes the response in JSON 1.0.
     pub fn encode(&self) -> Encoded {
         Encoded {
             status: 400,
             content_type: Protocol::Json10.content_type(),
             query_error: None,
             headers: Vec::new(),
-            // Nothing in it that JSON cannot carry.
+            // Serializing this type as JSON cannot fail.
             body: document(self, 256, Protocol::Json10)
                 .unwrap_or_default()
                 .into(),

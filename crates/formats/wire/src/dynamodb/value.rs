@@ -1,7 +1,7 @@
-//! Attribute values in JSON: `{"S": "text"}`, one member that names the type.
+//! Attribute values in JSON, such as `{"S": "text"}`: an object whose only member names the type.
 //!
-//! What is not a value of a type is refused as AWS does, by `ValidationException`; the reader marks such words, because
-//! a reader of JSON can only say that something cannot be read.
+//! As on AWS, an invalid value causes a `ValidationException`. Serde has only one kind of error, so the deserializer
+//! marks these messages with a prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -35,10 +35,10 @@ pub fn check_attribute_name(name: &str) -> Result<(), String> {
     ))
 }
 
-/// What stands before words that are a `ValidationException`'s.
+/// The prefix that marks a serde error message as a `ValidationException`.
 const INVALID: &str = "\u{1}invalid: ";
 
-/// Reads a body, and tells what is wrong with a value in the words that it is told in.
+/// Parses a request body. An invalid attribute value gives a `ValidationException` with AWS's message.
 pub fn from_slice<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AwsError> {
     json::from_slice(body).map_err(|error| match error.message.strip_prefix(INVALID) {
         Some(message) => DynamoDbError::validation(message.to_owned()).into(),
@@ -56,7 +56,7 @@ fn invalid_parameter<E: Error>(message: impl fmt::Display) -> E {
     ))
 }
 
-/// A number as a client writes it.
+/// Parses the text of an `N` value.
 fn number<E: Error>(text: &str) -> Result<Number, E> {
     text.parse().map_err(|error| match error {
         NumberError::Syntax if text.is_empty() => {
@@ -81,7 +81,7 @@ fn blob<E: Error>(text: &str) -> Result<Bytes, E> {
     from_base64(text).ok_or_else(|| E::custom(NOT_BASE64))
 }
 
-/// A member of a type that the service's readers know, where serde wants a type of its own.
+/// Adapts a [`Member`] to serde's `Deserialize`.
 struct Nested<T>(T);
 
 impl<'de, T: Member<'de>> Deserialize<'de> for Nested<T> {
@@ -90,7 +90,7 @@ impl<'de, T: Member<'de>> Deserialize<'de> for Nested<T> {
     }
 }
 
-/// Reads a list of members, without a bound but the body's.
+/// Reads a list of members whose length only the body size limits.
 fn any_list<'de, D: Deserializer<'de>, T>(d: D) -> Result<Option<Vec<T>>, D::Error>
 where
     Option<T>: Member<'de>,
@@ -118,7 +118,7 @@ where
     d.deserialize_any(V(PhantomData))
 }
 
-/// Reads a map of members, without a bound but the body's.
+/// Reads a map of members whose length only the body size limits.
 fn any_map<'de, D: Deserializer<'de>, T>(d: D) -> Result<Option<BTreeMap<String, T>>, D::Error>
 where
     Option<T>: Member<'de>,
@@ -149,7 +149,7 @@ where
     d.deserialize_any(V(PhantomData))
 }
 
-/// Lists and maps of what this service has.
+/// Implements [`Member`] for lists and maps of DynamoDB's types.
 macro_rules! collections {
     ($($list:ty),*; $($map:ty),*) => {
         $(impl<'de> Member<'de> for Option<Vec<$list>> {
@@ -224,7 +224,7 @@ impl<'de> Member<'de> for Option<AttributeValue> {
     }
 }
 
-/// Reads a value of a type; none if it is null, or of a type that is none.
+/// Reads the value for a type name. Returns `None` if the value is null or the type is unknown.
 fn read_value<'de, A: MapAccess<'de>>(
     kind: &str,
     map: &mut A,
@@ -292,7 +292,7 @@ fn read_set<'de, A: MapAccess<'de>, T: Ord>(
     Ok(Some(set))
 }
 
-/// A list of strings, without a bound but the body's.
+/// A list of strings whose length only the body size limits.
 struct AllTexts(Vec<String>);
 
 impl<'de> Member<'de> for Option<AllTexts> {
@@ -301,7 +301,7 @@ impl<'de> Member<'de> for Option<AllTexts> {
     }
 }
 
-/// The next value of a map as something to read from.
+/// A deserializer for the next value of a map.
 struct Value<'a, A>(&'a mut A);
 
 impl<'de, A: MapAccess<'de>> Deserializer<'de> for Value<'_, A> {
@@ -324,7 +324,7 @@ impl<'de, A: MapAccess<'de>> Deserializer<'de> for Value<'_, A> {
     }
 }
 
-/// A value that is written.
+/// Serializes an attribute value as JSON.
 pub struct Json<'a>(pub(super) &'a AttributeValue);
 
 impl Serialize for Json<'_> {
@@ -349,7 +349,7 @@ impl Serialize for Json<'_> {
     }
 }
 
-/// An item that is written.
+/// Serializes an item as JSON.
 pub struct JsonItem<'a>(pub &'a Item);
 
 impl Serialize for JsonItem<'_> {
@@ -387,7 +387,7 @@ where
     }
 }
 
-/// For `serialize_with`: an item, where there is one.
+/// For `serialize_with`: serializes an optional item.
 pub fn opt_item<S: Serializer>(item: &Option<Item>, s: S) -> Result<S::Ok, S::Error> {
     item.as_ref().map(JsonItem).serialize(s)
 }
@@ -432,14 +432,14 @@ mod tests {
     }
 
     #[test]
-    fn values_are_written_as_they_were_read() {
+    fn attribute_values_round_trip_through_json() {
         let text = r#"{"b":{"B":"AP8="},"l":{"L":[{"N":"1.5"},{"M":{"k":{"S":""}}}]},"n":{"NULL":true},"s":{"SS":["a","b"]},"y":{"BOOL":false},"z":{"NS":["-1","2"]}}"#;
         let item = read(text).unwrap();
         assert_eq!(serde_json::to_string(&JsonItem(&item)).unwrap(), text);
     }
 
     #[test]
-    fn what_is_no_value_is_told_in_aws_words() {
+    fn invalid_values_return_aws_error_messages() {
         for (item, told) in [
             (r#"{"a":{}}"#, "Supplied AttributeValue is empty"),
             (

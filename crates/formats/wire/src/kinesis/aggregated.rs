@@ -1,4 +1,4 @@
-//! Records that a producer has put into one, by the format that amazon-kinesis-producer's aggregation-format.md describes.
+//! KPL record aggregation, as specified in amazon-kinesis-producer's aggregation-format.md.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use md5::{Digest as _, Md5};
 use prost::Message;
 use prost::encoding::{self, DecodeContext};
 
-/// What an aggregated record begins with, and the length of the digest behind it.
+/// The magic prefix of an aggregated record, and the length of its trailing digest.
 const MAGIC: &[u8] = &[0xF3, 0x89, 0x9A, 0xC2];
 const DIGEST_LEN: usize = 16;
 /// Field numbers of the partition key table and of the user records.
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_taken_out_of_one() {
+    fn aggregated_record_yields_its_user_records() {
         let records = [("a", 0), ("b", 1), ("c", 0)].map(|(data, partition_key)| One {
             partition_key,
             data: Bytes::from_static(data.as_bytes()),

@@ -1,6 +1,6 @@
 //! The settings of a channel, which Firehose stores and applies.
 
-/// Declares structures that are read, and told as they were read.
+/// Declares structures that appear unchanged in both requests and responses.
 macro_rules! told_again {
     ($($(#[$doc:meta])* pub struct $name:ident {
         $($(#[$member_doc:meta])* pub $member:ident: $kind:ty,)*
@@ -25,42 +25,42 @@ macro_rules! told_again {
 }
 
 told_again! {
-    /// What records are.
+    /// The format of a stream's records.
     pub struct RecordConfiguration {
         /// A `RecordFormatType`.
         pub record_format_type: Option<String>,
-        /// Of `GSR_JSON`: the schema.
+        /// The schema's ARN, for `GSR_JSON`.
         #[serde(rename = "GSRSchemaARN")]
         pub gsr_schema_arn: Option<String>,
     }
-    /// The bucket, and how records get there.
+    /// The S3 destination of a channel.
     pub struct ChannelBucket {
-        /// How long a record waits at most.
+        /// The maximum time that a record is buffered.
         pub data_freshness_in_seconds: Option<i64>,
-        /// Where records go that are not what they should be.
+        /// The destination for invalid records.
         #[serde(rename = "DeadLetterQueueS3Configuration")]
         pub dead_letters: Option<DeadLetterBucket>,
-        /// Where the others go.
+        /// The destination for valid records.
         pub storage_configuration: Option<StorageConfiguration>,
     }
-    /// Where records go that are not what they should be.
+    /// The S3 destination for invalid records.
     pub struct DeadLetterBucket {
         /// The bucket.
         #[serde(rename = "BucketARN")]
         pub bucket_arn: Option<String>,
-        /// Whose it is.
+        /// The account that must own the bucket.
         pub expected_bucket_owner: Option<String>,
-        /// What keys begin with.
+        /// The prefix of object keys.
         pub error_output_prefix: Option<String>,
     }
-    /// Where records go.
+    /// The bucket and object format for valid records.
     pub struct StorageConfiguration {
         /// The bucket.
         #[serde(rename = "BucketARN")]
         pub bucket_arn: Option<String>,
-        /// Whose it is.
+        /// The account that must own the bucket.
         pub expected_bucket_owner: Option<String>,
-        /// What keys are made of.
+        /// The template for object keys.
         pub output_key_template: Option<String>,
         /// A `StorageClass`.
         pub storage_class: Option<String>,
@@ -71,21 +71,21 @@ told_again! {
     pub struct ChannelEncryption {
         /// `KMS`.
         pub encryption_type: Option<String>,
-        /// With which key.
+        /// The KMS key.
         pub key_id: Option<String>,
     }
-    /// What is logged.
+    /// The logging configuration of a channel.
     pub struct ChannelLogging {
-        /// To CloudWatch.
+        /// Logging to CloudWatch Logs.
         pub cloud_watch_logs: Option<ChannelLog>,
     }
-    /// A log.
+    /// A CloudWatch Logs destination.
     pub struct ChannelLog {
-        /// Whether it is written.
+        /// Whether logging is enabled.
         pub enabled: Option<bool>,
-        /// Its group.
+        /// The log group.
         pub log_group_name: Option<String>,
-        /// Its name.
+        /// The log stream.
         pub log_stream_name: Option<String>,
     }
 }

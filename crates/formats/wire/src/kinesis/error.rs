@@ -1,8 +1,7 @@
-//! What Kinesis answers when it refuses: every exception, its status, and the wordings that several
-//! actions share.
+//! Kinesis errors: every exception, its HTTP status, and the messages that several actions share.
 //!
-//! The names are those of the public model, which gives no statuses: AWS answers 400 for all but its own
-//! failure. Wordings are AWS's as clients quote them; a comment marks those written from memory.
+//! The names come from the public model, which specifies no statuses: AWS returns 400 for everything but internal
+//! failures. The messages are AWS's, as quoted by clients; a comment marks those written from memory.
 
 use std::borrow::Cow;
 
@@ -37,17 +36,17 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// A policy forbids it.
+    /// A policy denies the request.
     AccessDenied, "AccessDeniedException", 400;
-    /// It would have been done, had it not been a rehearsal.
+    /// The request would have succeeded, but `DryRun` was set.
     DryRunOperation, "DryRunOperationException", 400;
     /// The iterator is older than 5 minutes.
     ExpiredIterator, "ExpiredIteratorException", 400;
     /// The page token is older than 5 minutes.
     ExpiredNextToken, "ExpiredNextTokenException", 400;
-    /// A fault of ours.
+    /// An internal error.
     InternalFailure, "InternalFailureException", 500;
-    /// A value is of the right form and makes no sense all the same.
+    /// A value satisfies the model's constraints but is invalid for this request.
     InvalidArgument, "InvalidArgumentException", 400;
     /// KMS: not allowed.
     KmsAccessDenied, "KMSAccessDeniedException", 400;
@@ -61,11 +60,11 @@ kinds! {
     KmsOptInRequired, "KMSOptInRequired", 400;
     /// KMS: too many requests.
     KmsThrottling, "KMSThrottlingException", 400;
-    /// A bound of the account, or of calls a second.
+    /// An account quota or a request rate limit was exceeded.
     LimitExceeded, "LimitExceededException", 400;
-    /// More than the shard may take or give in a second.
+    /// The shard's read or write throughput limit was exceeded.
     ProvisionedThroughputExceeded, "ProvisionedThroughputExceededException", 400;
-    /// It exists already, or is in a state in which it cannot be changed.
+    /// The resource already exists, or its state does not allow the change.
     ResourceInUse, "ResourceInUseException", 400;
     /// No such stream, shard or consumer.
     ResourceNotFound, "ResourceNotFoundException", 400;
@@ -75,18 +74,18 @@ kinds! {
     Validation, "ValidationException", 400;
 }
 
-/// An answer of refusal: an exception and its wording.
+/// A Kinesis error response: an exception and its message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {message}", kind.name())]
 pub struct KinesisError {
     /// The exception.
     pub kind: KinesisErrorKind,
-    /// For people.
+    /// A human-readable message.
     pub message: Cow<'static, str>,
 }
 
 impl KinesisError {
-    /// An exception with its wording.
+    /// Creates an error with a message.
     pub fn new(kind: KinesisErrorKind, message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             kind,
@@ -94,7 +93,7 @@ impl KinesisError {
         }
     }
 
-    /// `InvalidArgumentException` with a wording of its own.
+    /// An `InvalidArgumentException` with a custom message.
     pub fn invalid_argument(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(KinesisErrorKind::InvalidArgument, message)
     }
@@ -118,14 +117,14 @@ impl KinesisError {
         Self::new(KinesisErrorKind::ResourceNotFound, message)
     }
 
-    /// What is given as a shard's id can be none.
+    /// The text is not a valid shard ID.
     pub fn could_not_find_shard(text: &str, stream: &str, account: AccountId) -> Self {
         let message =
             format!("Could not find shard {text} in stream {stream} under account {account}.");
         Self::new(KinesisErrorKind::ResourceNotFound, message)
     }
 
-    /// The stream of that name was not made then.
+    /// No stream has this name and creation time.
     pub fn stream_of_time_not_found(stream: &str, account: AccountId, created: &str) -> Self {
         let message = format!(
             "Stream {stream} under account {account} with creation time {created} not found."
@@ -133,7 +132,7 @@ impl KinesisError {
         Self::new(KinesisErrorKind::ResourceNotFound, message)
     }
 
-    /// A policy keeps the caller from an action. `why` says which one.
+    /// A policy denies the action. `why` formats the reason.
     pub fn access_denied(
         principal: &str,
         action: &str,
@@ -148,7 +147,7 @@ impl KinesisError {
         Self::new(KinesisErrorKind::AccessDenied, message)
     }
 
-    /// The text is no shard iterator.
+    /// The text is not a valid shard iterator.
     pub fn invalid_shard_iterator() -> Self {
         Self::invalid_argument("Invalid ShardIterator.")
     }

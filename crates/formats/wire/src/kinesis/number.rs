@@ -1,4 +1,4 @@
-//! The numbers of Kinesis: sequence numbers, hash keys, and shard ids.
+//! Kinesis sequence numbers, hash keys and shard IDs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,28 +10,30 @@ use thiserror::Error;
 use super::pattern;
 use crate::protocol::member::Absent;
 
-/// The text is not a number of the wanted kind.
+/// The text is not a number of the expected kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("invalid shard ID, hash key or sequence number")]
 pub struct NotANumber;
 
-/// What a sequence number begins with. AWS's do, too.
+/// The prefix of every sequence number, as on AWS.
 const SEQUENCE_PREFIX: &str = "49";
 
-/// Where a record stands in its shard, in 56 digits as AWS's have:
+/// A record's position in its shard. It has 56 digits, as on AWS:
 ///
 /// ```text
 /// "49" | 11 digits: when the shard was opened | 13 digits: the epoch | 20 digits: the position | 10 digits: the shard's number
 /// ```
 ///
-/// They rise within a shard, and a child's are above its parents', for it was opened in a later second.
+/// Sequence numbers increase within a shard. A child shard's are greater than its parents', because it is opened in a
+/// later second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SequenceNumber {
     /// When the shard was opened, in seconds since the epoch.
     pub opened_secs: u64,
     /// The time of the last restore before the record was written, in milliseconds; 0 if there was none.
     pub epoch: u64,
-    /// The position in the shard, from 1. At 0 the shard begins; its end is at the position behind its last record.
+    /// The position in the shard, starting at 1. Position 0 is the start of the shard, and the position after the last
+    /// record is its end.
     pub position: u64,
     /// The shard's number.
     pub shard: u32,
@@ -39,11 +41,11 @@ pub struct SequenceNumber {
 
 /// Digits of a sequence number.
 const SEQUENCE_LEN: usize = 56;
-/// The most seconds that eleven digits hold.
+/// The largest number of seconds that fits in eleven digits.
 const OPENED_SECS_MAX: u64 = 99_999_999_999;
 
 impl SequenceNumber {
-    /// Its digits. A formatter would fill up with zeros one by one, and each record has a number.
+    /// Returns the ASCII digits. This runs for every record, and the formatter's zero padding is slow.
     fn digits(&self) -> [u8; SEQUENCE_LEN] {
         let mut digits = [b'0'; SEQUENCE_LEN];
         digits[..2].copy_from_slice(SEQUENCE_PREFIX.as_bytes());
@@ -55,7 +57,7 @@ impl SequenceNumber {
     }
 }
 
-/// Overwrites zeros with a number that has room there.
+/// Writes `number` right-aligned into a zero-filled buffer, which must be long enough.
 fn put_digits(place: &mut [u8], mut number: u64) {
     for digit in place.iter_mut().rev() {
         if number == 0 {
@@ -66,7 +68,7 @@ fn put_digits(place: &mut [u8], mut number: u64) {
     }
 }
 
-/// The text that ASCII digits are.
+/// Converts ASCII digits to a string slice.
 fn text_of(digits: &[u8]) -> &str {
     std::str::from_utf8(digits).unwrap_or_default()
 }
@@ -109,7 +111,7 @@ impl FromStr for SequenceNumber {
 pub struct HashKey(pub u128);
 
 impl HashKey {
-    /// That of a partition key.
+    /// Hashes a partition key.
     pub fn of_partition_key(key: &str) -> Self {
         Self(u128::from_be_bytes(Md5::digest(key.as_bytes()).into()))
     }
@@ -159,8 +161,8 @@ impl fmt::Display for ShardId {
 
 impl FromStr for ShardId {
     type Err = NotANumber;
-    /// As AWS reads it: the digits alone, or any word, a hyphen and the digits; with leading zeros or
-    /// without.
+    /// Accepts the same forms as AWS: the digits alone, or any word, a hyphen and the digits. Leading zeros are
+    /// optional.
     fn from_str(s: &str) -> Result<Self, NotANumber> {
         let mut parts = s.split('-');
         let first = parts.next().unwrap_or("");
@@ -180,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hash_keys_have_128_bits() {
+    fn hash_keys_are_limited_to_128_bits() {
         let most = "340282366920938463463374607431768211455";
         assert_eq!(most.parse(), Ok(HashKey(u128::MAX)));
         assert_eq!(HashKey(u128::MAX).to_string(), most);
@@ -198,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn sequence_numbers_have_three_parts() {
+    fn sequence_numbers_round_trip_and_invalid_ones_are_rejected() {
         let number = SequenceNumber {
             opened_secs: 1_700_000_000,
             epoch: 0,
@@ -229,7 +231,7 @@ mod tests {
             &text[1..],
             &text.replace("49", "50"),
             &format!("{text}0"),
-            // Digits of another's: a position of more than 64 bits.
+            // A sequence number from AWS, whose position exceeds 64 bits.
             "49590338271490256608559692538361571095921575989136588898",
             &text.replace("17000", "+7000"),
         ] {
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_are_found_as_aws_finds_them() {
+    fn shard_ids_parse_in_all_forms_that_aws_accepts() {
         for (text, id) in [
             ("shardId-000000000000", "shardId-000000000000"),
             ("shardId-5", "shardId-000000000005"),

@@ -28,12 +28,12 @@ pub static CONSUMER_ARN: Pattern = Pattern::new(
     |s| any_resource(s, is_consumer),
 );
 
-/// The ARN of what can have tags and a policy: a stream, a consumer of one, a channel, a queue.
+/// The ARN of a resource that can have tags and a policy: a stream, a consumer, a channel or a queue.
 pub static RESOURCE_ARN: Pattern = Pattern::new(
     r"arn:aws.*:kinesis:.*:\d{12}:.*(stream|channel|queue)/\S+",
     |s| {
         any_resource(s, |resource| {
-            // What comes before the kind may be anything.
+            // Any text may precede the resource type.
             resource
                 .char_indices()
                 .any(|(at, _)| is_path(&resource[at..], &["stream/", "channel/", "queue/"]))
@@ -41,10 +41,10 @@ pub static RESOURCE_ARN: Pattern = Pattern::new(
     },
 );
 
-/// A hash key, as far as its digits go.
+/// The syntax of a hash key. The range is checked separately.
 pub static HASH_KEY: Pattern = Pattern::new(r"^(0|([1-9]\d{0,38}))$", |s| is_decimal(s, 39));
 
-/// A sequence number, as far as its digits go.
+/// The syntax of a sequence number.
 pub static SEQUENCE_NUMBER: Pattern =
     Pattern::new(r"^(0|([1-9]\d{0,128}))$", |s| is_decimal(s, 129));
 
@@ -60,7 +60,7 @@ fn is_decimal(s: &str, digits_max: usize) -> bool {
         && (s == "0" || s.bytes().next().is_some_and(|first| first != b'0'))
 }
 
-/// One of the kinds, and something without white space.
+/// Whether `s` is one of the prefixes in `kinds`, followed by text without whitespace.
 fn is_path(s: &str, kinds: &[&str]) -> bool {
     kinds.iter().any(|kind| {
         s.strip_prefix(kind)
@@ -80,10 +80,10 @@ fn is_consumer(resource: &str) -> bool {
     parse().unwrap_or(false)
 }
 
-/// `arn:aws.*:kinesis:.*:\d{12}:` and a resource that `wanted` takes. What stands for the region and the
-/// partition may hold colons, so there may be several ways to read it.
+/// Matches `arn:aws.*:kinesis:.*:\d{12}:` followed by a resource for which `accepts` returns true. The region and
+/// partition may contain colons, so there can be several ways to split the ARN.
 fn any_resource(arn: &str, wanted: impl Fn(&str) -> bool) -> bool {
-    // What is longer is refused for its length, and would take long to look through.
+    // A longer ARN fails the length constraint anyway, and would be slow to scan.
     if arn.len() > STREAM_ARN_LEN_MAX || arn.contains(['\n', '\r']) {
         return false;
     }
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_numbers() {
+    fn name_and_number_patterns_match_only_valid_values() {
         check(&NAME, &["a", "A.b_c-9"], &["", "a b", "a/b", "é", "a\n"]);
         let most = "9".repeat(39);
         check(
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn arns() {
+    fn arn_patterns_match_only_valid_arns() {
         let stream = "arn:aws:kinesis:us-east-1:000000000001:stream/orders";
         let consumer =
             "arn:aws-cn:kinesis:cn-north-1:000000000001:stream/orders/consumer/c:1700000000";

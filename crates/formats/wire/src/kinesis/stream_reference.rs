@@ -1,4 +1,4 @@
-//! Which stream a request is about: a name, an ARN, or both; and the ARNs of streams and consumers.
+//! The ARNs of streams and consumers, and how a request identifies a stream: by name, by ARN, or both.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,14 +8,14 @@ use levada_types::{AccountId, Region};
 
 use super::{KinesisError, pattern};
 
-/// The full name of a resource of one kind: `arn:<partition>:kinesis:<region>:<account>:<kind>/<name>`.
+/// Declares an ARN type for one kind of resource: `arn:<partition>:kinesis:<region>:<account>:<kind>/<name>`.
 #[macro_export]
 macro_rules! named_arn {
     ($(#[$doc:meta])* $name:ident, $kind:literal) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name {
-            /// The region that it was made in.
+            /// The resource's region.
             pub region: levada_types::Region,
             /// The account that owns it.
             pub account: levada_types::AccountId,
@@ -55,7 +55,7 @@ named_arn! {
     StreamArn, "stream"
 }
 
-/// The parts of an ARN of Kinesis whose resource is of this kind and has a name.
+/// Splits a Kinesis ARN of the given resource kind into region, account and name.
 pub fn named(arn: &str, kind: &str) -> Option<(Region, AccountId, Box<str>)> {
     let (partition, rest) = arn.strip_prefix("arn:")?.split_once(":kinesis:")?;
     let (region, rest) = rest.split_once(':')?;
@@ -69,14 +69,14 @@ pub fn named(arn: &str, kind: &str) -> Option<(Region, AccountId, Box<str>)> {
     ))
 }
 
-/// A consumer's full name: its stream's, its own, and the second in which it was registered.
+/// A consumer's ARN: the stream's ARN, the consumer's name and its registration time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConsumerArn {
     /// The stream that it reads.
     pub stream: StreamArn,
     /// Its name.
     pub name: Box<str>,
-    /// When it was registered, in seconds since the epoch. Tells it from an earlier one of its name.
+    /// The registration time in seconds since the epoch. It distinguishes consumers that reuse a name.
     pub created_secs: u64,
 }
 
@@ -107,7 +107,7 @@ impl FromStr for ConsumerArn {
     }
 }
 
-/// Which stream a request is about. Where it gives no ARN, the caller's account and region are meant.
+/// The stream that a request addresses. Without an ARN, the caller's account and region apply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamReference<'a> {
     /// The stream's name.
@@ -117,17 +117,17 @@ pub struct StreamReference<'a> {
 }
 
 impl<'a> StreamReference<'a> {
-    /// From the two members. One must be there, and both must name one stream.
+    /// Combines `StreamName` and `StreamARN`. At least one is required, and they must name the same stream.
     pub fn of(name: Option<&'a str>, arn: Option<&'a str>) -> Result<Self, KinesisError> {
         let Some(arn) = arn else {
-            // AWS documents the rule and not what it answers; the wording follows that of `ListShards`.
+            // AWS documents the rule but not the error. This message follows that of `ListShards`.
             let name = name.ok_or_else(|| {
                 KinesisError::invalid_argument("Either StreamName or StreamARN should be provided.")
             })?;
             return Ok(Self { name, arn: None });
         };
         let parsed: StreamArn = arn.parse().map_err(|_| not_a_stream(arn))?;
-        // The ARN's own text, so that the name lives as long as the request.
+        // Borrow from the ARN's text, so that the name lives as long as the request.
         let of_arn = arn.rsplit_once('/').map_or("", |(_, name)| name);
         match name {
             Some(name) if name != of_arn => Err(KinesisError::invalid_argument(format!(
@@ -141,12 +141,12 @@ impl<'a> StreamReference<'a> {
     }
 }
 
-/// An ARN that satisfies the model's loose pattern and names no stream. From memory.
+/// The error for an ARN that matches the model's loose pattern but is not a stream ARN. The message is from memory.
 pub fn not_a_stream(arn: &str) -> KinesisError {
     KinesisError::invalid_argument(format!("{arn} is not a valid StreamARN."))
 }
 
-/// The consumer that an ARN names, which satisfies the model's loose pattern. From memory.
+/// Parses a consumer ARN that matches the model's loose pattern. The error message is from memory.
 pub fn consumer(arn: &str) -> Result<ConsumerArn, KinesisError> {
     arn.parse()
         .map_err(|_| KinesisError::invalid_argument(format!("{arn} is not a valid ConsumerARN.")))
@@ -159,7 +159,7 @@ mod tests {
     const ARN: &str = "arn:aws:kinesis:eu-west-3:000000000042:stream/orders.eu";
 
     #[test]
-    fn arns_come_back_as_they_were() {
+    fn arns_round_trip_through_text() {
         assert_eq!(ARN.parse::<StreamArn>().unwrap().to_string(), ARN);
         let consumer = format!("{ARN}/consumer/billing:1700000000");
         let parsed: ConsumerArn = consumer.parse().unwrap();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_an_arn_or_both() {
+    fn stream_reference_accepts_name_arn_or_both() {
         let of = |name, arn| StreamReference::of(name, arn).map_err(|e| e.message.into_owned());
         let by_name = of(Some("orders.eu"), None).unwrap();
         assert_eq!((by_name.name, by_name.arn), ("orders.eu", None));

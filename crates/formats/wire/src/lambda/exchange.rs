@@ -1,38 +1,39 @@
-//! What a supervisor of functions and a node say to each other over one connection for all of its processes: messages behind their lengths.
+//! The protocol between a function supervisor and a node: length-prefixed messages on one connection that all of the
+//! supervisor's processes share.
 //!
-//! Two versions read them: a number is never used for something else. An empty message says that its sender is there.
+//! The two sides may run different versions, so field numbers are never reused. An empty message is a heartbeat.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use prost::Message;
 use thiserror::Error;
 
-/// Bytes of a message's length.
+/// The size of the length prefix.
 const HEAD_BYTES: usize = 4;
-/// Bytes of a message: an event or an answer of 6 MiB, with room for a later version.
+/// The maximum message size: an event or a response of 6 MiB, plus a margin for later versions.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// What a supervisor says of one of its processes. Without an id it is free for an event.
+/// A supervisor's report about one process. Without an `id`, it means that the process is ready for an event.
 #[derive(Clone, PartialEq, Message)]
 pub struct Said {
-    /// The process, from 1. None: the supervisor is there.
+    /// The process number, starting at 1. 0 in a heartbeat.
     #[prost(uint32, tag = "1")]
     pub process: u32,
-    /// The invocation that has ended. The process is free for the next one.
+    /// The ID of the completed invocation. The process is ready for the next one.
     #[prost(string, tag = "2")]
     pub id: String,
-    /// It has failed.
+    /// Whether the invocation failed.
     #[prost(bool, tag = "3")]
     pub is_error: bool,
-    /// What it answered, or what is wrong.
+    /// The function's response, or its error.
     #[prost(bytes = "bytes", tag = "4")]
     pub payload: Bytes,
-    /// The end of its log.
+    /// The tail of the invocation's log.
     #[prost(bytes = "bytes", tag = "5")]
     pub log: Bytes,
-    /// The process takes no more.
+    /// The process accepts no more invocations.
     #[prost(bool, tag = "6")]
     pub is_leaving: bool,
-    /// The process works on what it was given by another connection.
+    /// The process is running an invocation that it received on another connection.
     #[prost(bool, tag = "7")]
     pub is_at_work: bool,
     /// In a heartbeat: the processes that a function host has started for the function.
@@ -40,28 +41,28 @@ pub struct Said {
     pub hosted_processes: u32,
 }
 
-/// What a node gives one of them to do.
+/// A node's message that assigns an invocation to a process.
 #[derive(Clone, PartialEq, Message)]
 pub struct Given {
-    /// The process. None: the node is there.
+    /// The process number. 0 in a heartbeat.
     #[prost(uint32, tag = "1")]
     pub process: u32,
-    /// The invocation.
+    /// The invocation ID.
     #[prost(string, tag = "2")]
     pub id: String,
-    /// How much time the function has.
+    /// The function's timeout.
     #[prost(uint64, tag = "3")]
     pub timeout_ms: u64,
-    /// What was invoked.
+    /// The ARN that was invoked.
     #[prost(string, tag = "4")]
     pub function_arn: String,
-    /// What the caller says of itself, in base64.
+    /// The caller's client context, in base64.
     #[prost(string, optional, tag = "5")]
     pub client_context: Option<String>,
     /// The event.
     #[prost(bytes = "bytes", tag = "6")]
     pub event: Bytes,
-    /// Nothing more: the node knows that the process has left.
+    /// Acknowledges that the process has left. No further messages follow for it.
     #[prost(bool, tag = "7")]
     pub has_left: bool,
     /// `VERSION:DIGEST` of the settings that the process must have been started with. Empty from an older node.
@@ -72,40 +73,40 @@ pub struct Given {
     pub trace: String,
 }
 
-/// What comes is no such message.
+/// The received bytes are not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("malformed message between a function supervisor and a node")]
 pub struct NoMessage;
 
-/// Writes a message behind its length.
+/// Writes a message with its length prefix.
 pub fn write(message: &impl Message, to: &mut BytesMut) {
     let length = message.encoded_len();
     to.reserve(HEAD_BYTES + length);
     to.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-    // There is room.
+    // Encoding cannot fail, because the buffer grows.
     let _ = message.encode(to);
 }
 
-/// Bytes as they come, and the messages in them.
+/// Buffers received bytes and splits them into messages.
 #[derive(Debug, Default)]
 pub struct Reader(BytesMut);
 
 impl Reader {
-    /// More has come.
+    /// Appends received bytes.
     pub fn push(&mut self, data: &[u8]) {
         self.0.extend_from_slice(data);
     }
 
-    /// Bytes of the message that comes next, if that is known.
+    /// The length of the next message, once its prefix has arrived.
     pub fn length(&self) -> Option<usize> {
         let head = self.0.first_chunk::<HEAD_BYTES>()?;
         usize::try_from(u32::from_be_bytes(*head)).ok()
     }
 
-    /// The next message, if it is whole.
+    /// Returns the next message, if it has arrived completely.
     ///
     /// # Errors
-    /// It is too long, or none.
+    /// The message is too long or malformed.
     pub fn message<M: Message + Default>(&mut self) -> Result<Option<M>, NoMessage> {
         let Some(length) = self.length() else {
             return Ok(None);
@@ -127,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_come_in_any_pieces() {
+    fn messages_are_reassembled_from_any_chunking() {
         let one = Said {
             process: 3,
             id: "a".to_owned(),
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_is_refused() {
+    fn oversized_or_malformed_message_is_rejected() {
         for bytes in [&b"GET / HTTP/1.1"[..], &[0, 0, 0, 1, 0xFF]] {
             let mut reader = Reader::default();
             reader.push(bytes);

@@ -9,7 +9,7 @@ use crate::error::AwsError;
 use crate::protocol::form::Form;
 use crate::protocol::json::{self, JsonStructure};
 
-/// Attributes by name. Sorted as the digest needs them.
+/// Attributes sorted by name, which is the order that the MD5 digest requires.
 pub type MessageAttributeMap = BTreeMap<String, MessageAttributeValue>;
 
 /// One attribute's type and value, as sent.
@@ -19,16 +19,16 @@ pub struct MessageAttributeValue {
     /// `String`, `Number` or `Binary`, each with an optional `.suffix` of the caller's.
     #[serde(default, deserialize_with = "json::text")]
     pub data_type: String,
-    /// Of `String` and `Number`.
+    /// The value, for `String` and `Number`.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub string_value: Option<String>,
-    /// Of `Binary`.
+    /// The value, for `Binary`.
     #[serde(default, deserialize_with = "json::opt_blob")]
     pub binary_value: Option<Bytes>,
-    /// In the model, never allowed, not even if it is empty.
+    /// Defined in the model but always rejected, even if empty.
     #[serde(default, deserialize_with = "json::opt_texts")]
     pub string_list_values: Option<Vec<String>>,
-    /// In the model, never allowed, not even if it is empty.
+    /// Defined in the model but always rejected, even if empty.
     #[serde(default, deserialize_with = "json::opt_texts")]
     pub binary_list_values: Option<Vec<String>>,
 }

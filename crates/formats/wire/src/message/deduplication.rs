@@ -1,11 +1,11 @@
-//! Deduplication ids: how they are named in the log, and what stands in for one. Shared by queues and topics.
+//! Deduplication IDs of queues and topics: their hashed form in the log, and content-based IDs.
 
 use sha2::{Digest as _, Sha256};
 
-/// Bytes of a hash that name a deduplication id or an attempt in the log.
+/// The length of the hash that represents a deduplication ID or a receive attempt ID in the log.
 const HASH_LEN: usize = 16;
 
-/// The head of the SHA-256 of an id.
+/// Returns the first bytes of the ID's SHA-256 hash.
 pub fn hash(id: &[u8]) -> [u8; HASH_LEN] {
     let digest: [u8; 32] = Sha256::digest(id).into();
     let mut head = [0; HASH_LEN];
@@ -13,7 +13,7 @@ pub fn hash(id: &[u8]) -> [u8; HASH_LEN] {
     head
 }
 
-/// The deduplication id of a message that has none of its own.
+/// The content-based deduplication ID, for a message without an explicit one.
 pub fn sha256_hex(body: &[u8]) -> String {
     levada_types::hex(&Sha256::digest(body))
 }
@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_body_stands_in_for_a_deduplication_id() {
+    fn content_based_id_is_the_sha256_of_the_body() {
         assert_eq!(
             sha256_hex(b"abc"),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"

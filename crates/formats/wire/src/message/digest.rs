@@ -1,8 +1,8 @@
-//! The MD5 digests that SQS answers with, so that clients can tell that what they sent arrived.
+//! The MD5 digests in SQS responses, which let clients verify that a message arrived intact.
 //!
-//! Of attributes, as AWS documents it: for each in the order of names, the length of the name as four
-//! big-endian bytes and the name; the same of the type; one byte, 1 for a string or 2 for bytes; the
-//! length and the value.
+//! The digest of attributes follows AWS's documentation. For each attribute in name order, it hashes the name, the data
+//! type, one byte (1 for a string, 2 for binary) and the value. Name, type and value each have a four-byte big-endian
+//! length prefix.
 
 mod lanes;
 
@@ -15,17 +15,17 @@ use self::lanes::LANES;
 use super::{MessageAttributeMap, StoredAttribute};
 use crate::protocol::xml::Plain;
 
-/// An MD5 digest. Shown as 32 small hexadecimal digits.
+/// An MD5 digest. It is formatted as 32 lowercase hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Md5(pub [u8; 16]);
 
 impl Md5 {
-    /// Of some bytes.
+    /// Computes the digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
         Self(Hasher::digest(bytes).into())
     }
 
-    /// Of each of some texts, in their order. Quicker than one after the other.
+    /// Computes the digest of each input, in order. This is faster than hashing them one at a time.
     pub fn of_each(texts: &[&[u8]]) -> Vec<Self> {
         let mut digests = Vec::with_capacity(texts.len());
         for texts in texts.chunks(LANES) {
@@ -39,12 +39,12 @@ impl Md5 {
         digests
     }
 
-    /// From stored bytes; `None` unless there are 16.
+    /// Reads a stored digest. Returns `None` unless it has 16 bytes.
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         bytes.try_into().ok().map(Self)
     }
 
-    /// As it is shown.
+    /// The digest as lowercase hexadecimal digits.
     pub fn digits(self) -> [u8; 32] {
         let mut digits = [0; 32];
         levada_types::write_hex(&self.0, &mut digits);
@@ -78,7 +78,7 @@ impl Serialize for Md5 {
     }
 }
 
-/// Of attributes as sent; `None` if there are none.
+/// The digest of a request's attributes, or `None` if there are none.
 pub fn of_attribute_map(attributes: &MessageAttributeMap) -> Option<Md5> {
     of_sorted(attributes.iter().map(|(name, value)| {
         (
@@ -90,7 +90,7 @@ pub fn of_attribute_map(attributes: &MessageAttributeMap) -> Option<Md5> {
     }))
 }
 
-/// Of attributes as stored, which are in the order of their names; `None` if there are none.
+/// The digest of stored attributes, which are sorted by name, or `None` if there are none.
 pub fn of_stored_attributes<'a>(
     attributes: impl Iterator<Item = &'a StoredAttribute>,
 ) -> Option<Md5> {
@@ -103,7 +103,7 @@ fn of_sorted<'a>(
     let mut hasher = Hasher::new();
     let mut any = false;
     let part = |hasher: &mut Hasher, bytes: &[u8]| {
-        // No part is longer than a request, which is far below 4 GiB.
+        // No field is longer than a request, which is far below 4 GiB.
         hasher.update((bytes.len() as u32).to_be_bytes());
         hasher.update(bytes);
     };
@@ -126,7 +126,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn texts_have_the_same_digests_together_as_alone(
+        fn batched_digests_equal_individual_digests(
             texts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..2 * LANES + 2),
         ) {
             let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
@@ -154,9 +154,9 @@ mod tests {
             .collect()
     }
 
-    /// Digests that AWS itself answered, as recorded in public test suites.
+    /// The expected digests were returned by AWS and recorded in public test suites.
     #[test]
-    fn digests_are_those_of_aws() {
+    fn digests_match_values_recorded_from_aws() {
         assert_eq!(
             Md5::of(b"msg").to_string(),
             "6e2baaf3b97dbeef01c0043275f9a0e7"

@@ -1,4 +1,4 @@
-//! Ids of messages and requests, in the form of a UUID of version 4.
+//! Message and request IDs, formatted as version 4 UUIDs.
 
 use std::fmt;
 
@@ -10,19 +10,19 @@ const UUID_LEN: usize = 36;
 pub struct Uuid(pub [u8; 16]);
 
 impl Uuid {
-    /// Of random bytes, of which it keeps all but six bits.
+    /// Builds a UUID from random bytes, overwriting the six version and variant bits.
     pub fn of(mut bytes: [u8; 16]) -> Self {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
         Self(bytes)
     }
 
-    /// From stored bytes; those that are not 16 give the nil UUID.
+    /// Reads a stored UUID. Any length other than 16 gives the nil UUID.
     pub fn from_stored(bytes: &[u8]) -> Self {
         Self(bytes.try_into().unwrap_or_default())
     }
 
-    /// 8-4-4-4-12 small hexadecimal digits.
+    /// Formats the UUID as lowercase hexadecimal in groups of 8-4-4-4-12.
     pub fn text(self) -> UuidText {
         let mut text = [b'-'; UUID_LEN];
         let mut digits = [0; 32];
@@ -37,7 +37,7 @@ impl Uuid {
     }
 }
 
-/// A UUID written out.
+/// A formatted UUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UuidText([u8; UUID_LEN]);
 
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_uuid_is_written_in_its_groups() {
+    fn uuid_is_formatted_in_hyphenated_groups() {
         let bytes = std::array::from_fn(|n| 0x10 + n as u8);
         assert_eq!(
             Uuid(bytes).text().as_str(),
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn random_ones_carry_version_and_variant() {
+    fn random_uuid_has_version_and_variant_bits() {
         let (a, b) = (Uuid::of([0; 16]), Uuid::of([0xff; 16]));
         assert_ne!(a, b);
         let text = a.text();

@@ -1,4 +1,4 @@
-//! A message as it is kept, whichever service took it: what it is made of, its digests, and its attributes.
+//! The stored message format that SQS and SNS share, with its attributes and digests.
 
 mod attribute;
 pub mod deduplication;

@@ -1,4 +1,4 @@
-//! A message as the gateway keeps it in the log: opaque bytes to every layer below.
+//! The format of a message in the log. The layers below the gateway treat it as opaque bytes.
 //!
 //! Protobuf, with fields that are never renumbered. Decoding from `Bytes` copies nothing: every field
 //! is a slice of the payload.
@@ -8,7 +8,7 @@ use prost::Message as _;
 
 use super::{Md5, MessageAttributeMap, MessageAttributeValue};
 
-/// What the gateway keeps of a message. Text is kept as bytes so that decoding need not copy it.
+/// A message as stored in the log. Text fields are `Bytes`, so that decoding does not copy them.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct StoredMessage {
     /// The body, UTF-8.
@@ -17,7 +17,7 @@ pub struct StoredMessage {
     /// MD5 of the body, 16 bytes.
     #[prost(bytes = "bytes", tag = "2")]
     pub body_md5: Bytes,
-    /// In the order of their names.
+    /// The attributes, sorted by name.
     #[prost(message, repeated, tag = "3")]
     pub attributes: Vec<StoredAttribute>,
     /// MD5 of all attributes, 16 bytes; empty if there are none.
@@ -35,17 +35,18 @@ pub struct StoredMessage {
     /// `MessageDeduplicationId`, given or computed; empty on a standard queue.
     #[prost(bytes = "bytes", tag = "8")]
     pub deduplication_id: Bytes,
-    /// Of a message that was published to a topic: what its document says besides.
+    /// For a message published to a topic: the remaining fields of its SNS notification.
     #[prost(message, optional, tag = "9")]
     pub notification: Option<StoredNotification>,
-    /// The ARN of the subscription that the document is for. Without it the message arrives as it is. With the next
-    /// field it is what follows the bytes that all subscriptions share.
+    /// The subscription that receives the JSON notification. If empty, the raw message is delivered. This field and the
+    /// next are encoded after the bytes that all subscriptions share.
     #[prost(bytes = "bytes", tag = "10")]
     pub subscription_arn: Bytes,
-    /// FIFO topics: the message's place in the topic.
+    /// For FIFO topics: the message's position in the topic.
     #[prost(fixed64, tag = "11")]
     pub topic_position: u64,
-    /// It comes from the topic's archive. With the last two it is what follows the bytes that all subscriptions share.
+    /// Whether the message is replayed from the topic's archive. Like the previous two fields, it is encoded after the
+    /// shared bytes.
     #[prost(bool, tag = "12")]
     pub is_replayed: bool,
 }
@@ -67,7 +68,7 @@ pub struct StoredAttribute {
     pub value: Bytes,
 }
 
-/// What the document around a message says besides its text and its attributes.
+/// The fields of an SNS notification other than the message text and attributes.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct StoredNotification {
     /// The published message's id.
@@ -76,55 +77,56 @@ pub struct StoredNotification {
     /// The topic.
     #[prost(string, tag = "2")]
     pub topic_arn: String,
-    /// If it has one.
+    /// The subject, if any.
     #[prost(string, optional, tag = "3")]
     pub subject: Option<String>,
     /// When it was published, in milliseconds since the epoch.
     #[prost(uint64, tag = "4")]
     pub time_ms: u64,
-    /// What links begin with.
+    /// The scheme and host of the links in the notification.
     #[prost(string, tag = "5")]
     pub base_url: String,
-    /// 1 or 2; 0: it is not signed. With a version and no signature, whoever delivers it signs it.
+    /// 1 or 2, or 0 if unsigned. If the version is set and `signature` is empty, the notification is signed at
+    /// delivery.
     #[prost(uint32, tag = "6")]
     pub signature_version: u32,
-    /// In base64.
+    /// The signature in base64.
     #[prost(string, tag = "7")]
     pub signature: String,
-    /// Where the certificate is.
+    /// The URL of the signing certificate.
     #[prost(string, tag = "8")]
     pub signing_cert_url: String,
-    /// Of a request to confirm: the link that confirms. The body is the whole document then.
+    /// For a confirmation request: the confirmation link. The body is then the complete document.
     #[prost(string, tag = "9")]
     pub subscribe_url: String,
-    /// The text is a platform's own document, and not one for all.
+    /// Whether the text is a platform-specific payload rather than the default message.
     #[prost(bool, tag = "10")]
     pub is_platforms: bool,
-    /// Of what tells that a subscription has ended: its ARN. The link subscribes it again.
+    /// For an unsubscribe confirmation: the ARN of the ended subscription. The link resubscribes it.
     #[prost(string, tag = "11")]
     pub ended_subscription_arn: String,
 }
 
 impl StoredNotification {
-    /// The version by which it is yet to be signed, if it is.
+    /// The signature version to use, if the notification still has to be signed.
     pub fn unsigned_version(&self) -> Option<u8> {
         let version = u8::try_from(self.signature_version).ok()?;
         (version != 0 && self.signature.is_empty()).then_some(version)
     }
 }
 
-/// A payload is not a stored message: it was damaged, or a newer version wrote it.
+/// The payload is not a valid stored message: it is corrupt, or a newer version wrote it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("failed to decode a stored message: {0}")]
 pub struct NotAStoredMessage(#[from] prost::DecodeError);
 
 impl StoredMessage {
-    /// The payload's bytes.
+    /// Encodes the message as a log payload.
     pub fn to_payload(&self) -> Bytes {
         self.encode_to_vec().into()
     }
 
-    /// From a payload, of which it keeps slices.
+    /// Decodes a log payload. The fields are slices of `payload`.
     pub fn from_payload(payload: Bytes) -> Result<Self, NotAStoredMessage> {
         Ok(Self::decode(payload)?)
     }
@@ -154,7 +156,7 @@ impl StoredAttribute {
 }
 
 impl StoredMessage {
-    /// Whether its receiver gets a document that is yet to be signed.
+    /// Whether the message is delivered as a notification that still has to be signed.
     pub fn lacks_signature(&self) -> bool {
         let notification = self.notification.as_ref();
         let is_unsigned = notification.is_some_and(|of| of.unsigned_version().is_some());
@@ -180,7 +182,7 @@ fn attribute(stored: &StoredAttribute) -> (String, MessageAttributeValue) {
     (text(&stored.name).to_owned(), value)
 }
 
-/// Text that was UTF-8 when it was stored; a checksum below us guards it since.
+/// The text was valid UTF-8 when it was stored, and the storage layer's checksum has protected it since.
 fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or("")
 }
@@ -232,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn decoding_copies_no_body() {
+    fn decoding_does_not_copy_the_body() {
         let message = StoredMessage {
             body: Bytes::from("x".repeat(4_096)),
             ..StoredMessage::default()
@@ -245,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_stays() {
+    fn stored_format_is_stable() {
         let message = StoredMessage {
             body: Bytes::from_static(b"hi"),
             body_md5: Bytes::copy_from_slice(&Md5::of(b"hi").0),
@@ -273,12 +275,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_message_comes_back(message in message()) {
+        fn message_round_trips_through_payload(message in message()) {
             prop_assert_eq!(StoredMessage::from_payload(message.to_payload()).unwrap(), message);
         }
 
         #[test]
-        fn any_bytes_are_decoded_or_refused(payload in prop::collection::vec(any::<u8>(), 0..256)) {
+        fn decoding_arbitrary_bytes_never_panics(payload in prop::collection::vec(any::<u8>(), 0..256)) {
             let _ = StoredMessage::from_payload(payload.into());
         }
     }

@@ -1,6 +1,6 @@
-//! What a message and its attributes may be made of.
+//! The characters and number formats that are valid in messages and attributes.
 
-/// The characters that a message may hold, in AWS's words.
+/// AWS's description of the valid characters, for error messages.
 pub const VALID_CHARACTERS: &str =
     "#x9 | #xA | #xD | #x20 to #xD7FF | #xE000 to #xFFFD | #x10000 to #x10FFFF";
 
@@ -16,7 +16,8 @@ pub fn is_message_text(text: &str) -> bool {
     allowed && !(has_ef && (text.contains('\u{FFFE}') || text.contains('\u{FFFF}')))
 }
 
-/// A decimal number, with a sign, a fraction and an exponent if need be. Any number of digits.
+/// Whether `text` is a decimal number with an optional sign, fraction and exponent. The number of digits is not
+/// limited.
 pub fn is_number(text: &str) -> bool {
     let text = text.trim();
     !text.is_empty()

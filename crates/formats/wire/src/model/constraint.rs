@@ -1,8 +1,8 @@
-//! The constraints of a model, and what AWS says of those that a request violates.
+//! Checks the constraints of an AWS model and reports violations in AWS's wording.
 //!
-//! All violations are told at once, in one `ValidationException`. A member's come in AWS's order: pattern,
-//! least length, greatest length. AWS orders members by a hash table of its own; here they stand in the
-//! order in which an action's file checks them.
+//! All violations are reported in one `ValidationException`. Those of one member follow AWS's order: pattern, minimum
+//! length, maximum length. AWS orders members by an internal hash table; here they are in the order in which the action
+//! checks them.
 
 use std::fmt::{Display, Write as _};
 use std::ops::RangeInclusive;
@@ -10,10 +10,10 @@ use std::ops::RangeInclusive;
 use super::Pattern;
 use crate::protocol::member::QUOTED_CHARS_MAX;
 
-/// Violations that one answer tells, as AWS does.
+/// The maximum number of violations in one error, as on AWS.
 const VIOLATIONS_MAX: usize = 10;
 
-/// What the model says of a string.
+/// The model's constraints on a string.
 #[derive(Clone, Copy, Debug)]
 pub struct Text {
     pattern: Option<&'static Pattern>,
@@ -33,7 +33,7 @@ impl Text {
         }
     }
 
-    /// The same, of a member that must be there.
+    /// Marks the member as required.
     pub const fn required(self) -> Self {
         Self {
             required: true,
@@ -44,19 +44,19 @@ impl Text {
 
 /// A closed set of strings.
 pub trait Values: Copy + Sized + 'static {
-    /// All of them, in the order in which a violation lists them.
+    /// All values, in the order in which a violation lists them.
     const ALL: &'static [Self];
 
     /// The name on the wire.
     fn as_str(self) -> &'static str;
 
-    /// The value of that name.
+    /// The value with this name on the wire.
     fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|v| v.as_str() == name)
     }
 }
 
-/// What a request violates. Paths are the members' names with a small first letter, joined by dots.
+/// The constraint violations of a request. A path consists of member names in lower camel case, joined by dots.
 #[derive(Clone, Debug, Default)]
 pub struct Violations {
     messages: Vec<String>,
@@ -64,7 +64,7 @@ pub struct Violations {
 }
 
 impl Violations {
-    /// What tells them, if there are any. Every service with this framework words it so.
+    /// The error message, or `None` if there are no violations. All services on AWS's Coral framework use this wording.
     pub fn message(self) -> Option<String> {
         let errors = match self.messages.len() {
             0 => return None,
@@ -74,7 +74,7 @@ impl Violations {
         Some(format!("{errors} detected: {}", self.messages.join("; ")))
     }
 
-    /// Makes checks whose violations do not quote the value.
+    /// Runs checks whose violations do not quote the value.
     #[inline]
     pub fn unquoted(&mut self, check: impl FnOnce(&mut Self)) {
         let before = std::mem::replace(&mut self.hides_values, true);
@@ -97,7 +97,7 @@ impl Violations {
         ));
     }
 
-    /// A member that must be there. Whether it is.
+    /// Checks that a required member is present, and returns whether it is.
     pub fn required<T>(&mut self, path: &str, value: &Option<T>) -> bool {
         if value.is_none() {
             self.add(path, None, "Member must not be null");
@@ -105,7 +105,7 @@ impl Violations {
         value.is_some()
     }
 
-    /// A string.
+    /// Checks a string's pattern and length.
     pub fn text<T: AsRef<str>>(&mut self, path: &str, value: &Option<T>, shape: &Text) {
         if shape.required {
             self.required(path, value);
@@ -127,7 +127,7 @@ impl Violations {
         );
     }
 
-    /// The length of whatever it is that is shown as `value`.
+    /// Checks a length. A violation quotes `value`.
     pub fn length(
         &mut self,
         path: &str,
@@ -151,7 +151,7 @@ impl Violations {
         }
     }
 
-    /// An integer within bounds, both allowed.
+    /// Checks that an integer is within inclusive bounds.
     pub fn int(&mut self, path: &str, value: Option<i64>, bounds: RangeInclusive<u32>) {
         let Some(value) = value else { return };
         let (least, most) = bounds.into_inner();
@@ -165,7 +165,7 @@ impl Violations {
         }
     }
 
-    /// One of a closed set.
+    /// Checks that a value belongs to an enum.
     pub fn one_of<T: Values>(&mut self, path: &str, value: &Option<String>) {
         if value.as_ref().is_some_and(|v| T::from_name(v).is_none()) {
             let names: Vec<&str> = T::ALL.iter().map(|v| v.as_str()).collect();
@@ -197,7 +197,7 @@ impl Violations {
         }
     }
 
-    /// A list of a closed set's values.
+    /// Checks a list of enum values.
     pub fn some_of<T: Values>(
         &mut self,
         path: &str,
@@ -224,7 +224,7 @@ pub fn list(values: &[String]) -> String {
     format!("[{}]", values.join(", "))
 }
 
-/// A value, cut off where it is too long to be quoted.
+/// Formats a value for an error message, truncating it if it is too long.
 struct Quoted<'a>(&'a dyn Display);
 
 impl Display for Quoted<'_> {

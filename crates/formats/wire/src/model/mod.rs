@@ -1,4 +1,4 @@
-//! What AWS's models say of the members of requests and answers, for every service whose framework follows them.
+//! Declares and validates request and response members according to AWS's service models.
 
 mod constraint;
 mod pattern;

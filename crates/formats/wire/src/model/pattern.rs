@@ -1,10 +1,10 @@
-//! A regular expression of a model, as a predicate. A value matches as a whole.
+//! A model's regular expression, implemented as a predicate on the whole value.
 
 use std::fmt;
 
-/// A regular expression as the model writes it, and what decides whether a value matches.
+/// A model's regular expression and the function that implements it.
 pub struct Pattern {
-    /// As a violation quotes it.
+    /// The expression, as quoted in a violation.
     pub text: &'static str,
     matches: fn(&str) -> bool,
 }
@@ -16,7 +16,7 @@ impl fmt::Debug for Pattern {
 }
 
 impl Pattern {
-    /// A pattern, whose file is beside its service's.
+    /// Creates a pattern. Each service defines its own.
     pub const fn new(text: &'static str, matches: fn(&str) -> bool) -> Self {
         Self { text, matches }
     }

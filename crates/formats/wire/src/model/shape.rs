@@ -1,9 +1,9 @@
-//! How the structures and the closed sets of a model are declared.
+//! Macros that declare the structures and enums of a model.
 //!
 //! The macros add serde's attributes to what is otherwise an ordinary struct, so that an action's file
 //! holds its members and nothing else.
 
-/// A structure that is read: every member by the reader of its type, absent if it is not there.
+/// Declares an input structure. Each member is deserialized by the reader for its type, and is `None` if absent.
 #[macro_export]
 macro_rules! input {
     ($(#[$doc:meta])* pub struct $name:ident {
@@ -24,7 +24,7 @@ macro_rules! input {
     };
 }
 
-/// A structure that is written: what is `None` is left out.
+/// Declares an output structure. Members that are `None` are omitted.
 #[macro_export]
 macro_rules! output {
     ($(#[$doc:meta])* pub struct $name:ident {
@@ -45,8 +45,7 @@ macro_rules! output {
     };
 }
 
-/// A closed set of values: an enum, its names on the wire, and all of them in the order in which a
-/// violation lists them.
+/// Declares an enum with its names on the wire. Violations list the values in declaration order.
 #[macro_export]
 macro_rules! values {
     ($(#[$doc:meta])* pub enum $name:ident {

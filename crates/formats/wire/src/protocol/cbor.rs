@@ -1,4 +1,4 @@
-//! AWS's CBOR, `application/x-amz-cbor-1.1`: what the Java SDK, and so KCL, speaks to Kinesis.
+//! AWS's CBOR protocol, `application/x-amz-cbor-1.1`, which the Java SDK and KCL use for Kinesis.
 //!
 //! The only importer of `ciborium`. Maps, lists and strings of indefinite length are read; blobs are byte
 //! strings; a time is tag 1 with whole *milliseconds* since the epoch, where RFC 8949 would have seconds.
@@ -12,7 +12,7 @@ use serde::ser::{Serialize, Serializer};
 use super::json::{Document, Structure};
 use crate::error::AwsError;
 
-/// Maps, lists and tags within each other: `Records[].Data` has 3.
+/// The maximum nesting of maps, lists and tags. `Records[].Data` has depth 3.
 pub const DEPTH_MAX: usize = 16;
 /// The upper three bits of a map's first byte.
 const MAJOR_MAP: u8 = 5;
@@ -35,17 +35,17 @@ pub fn from_slice<T: DeserializeOwned>(body: &[u8]) -> Result<T, AwsError> {
     match read {
         Ok(Document(value)) if rest.is_empty() => Ok(value),
         Err(CborError::Semantic(_, message)) => Err(AwsError::serialization(message)),
-        // AWS says nothing about what is wrong with a document that is not CBOR.
+        // AWS returns no message for malformed CBOR.
         Ok(_) | Err(_) => Err(AwsError::serialization("")),
     }
 }
 
-/// Writes a document at the end of `out`, which takes all. Fails for a shape only that CBOR cannot hold.
+/// Writes a document to `out`, which must not fail. Fails only for a shape that CBOR cannot represent.
 pub(super) fn write<T: Serialize>(value: &T, out: impl io::Write) -> Result<(), CannotEncode> {
     ciborium::into_writer(value, out).map_err(|_| CannotEncode)
 }
 
-/// The shape is none that the protocol can carry.
+/// The protocol cannot represent the shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("failed to encode the value as CBOR")]
 pub struct CannotEncode;
@@ -55,7 +55,7 @@ pub(super) fn write_epoch_millis<S: Serializer>(millis: i64, s: S) -> Result<S::
     Required::<i64, TAG_EPOCH>(millis).serialize(s)
 }
 
-/// Reads a time as milliseconds since the epoch. Takes one without its tag, and a fraction as seconds.
+/// Reads a time as milliseconds since the epoch. The tag is optional, and a float is interpreted as seconds.
 pub(super) fn read_epoch_millis<'de, D>(d: D) -> Result<Option<i64>, D::Error>
 where
     D: Deserializer<'de>,

@@ -1,4 +1,4 @@
-//! Answers as bytes: outputs and errors, in each protocol.
+//! Encodes outputs and errors as HTTP responses in each protocol.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -13,25 +13,25 @@ use super::xml::XmlWriter;
 use crate::api::Api;
 use crate::error::AwsError;
 
-/// An answer, ready to send. The gateway adds `x-amzn-RequestId` and the date.
+/// A response that is ready to send. The gateway adds `x-amzn-RequestId` and the date.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Encoded {
     /// HTTP status.
     pub status: u16,
     /// `Content-Type`.
     pub content_type: &'static str,
-    /// `x-amzn-query-error`, if the answer is an error in JSON of a service that once spoke Query.
+    /// The `x-amzn-query-error` header, for a JSON error of a service that migrated from the Query protocol.
     pub query_error: Option<String>,
     /// Further headers, by their names in lower case.
     pub headers: Vec<(&'static str, String)>,
-    /// The body, or its first piece.
+    /// The body, or its first chunk.
     pub body: Bytes,
-    /// What follows of a long one, in pieces.
+    /// The remaining chunks of a large body.
     pub rest: Vec<Bytes>,
 }
 
-/// A long body is made in pieces of so many bytes. One allocation of all of it would be of those that the allocator gives
-/// back at once, and each of its pages would come anew from the kernel: a third of what it costs to read and send 10 MiB.
+/// The chunk size of a large body. The allocator would return one large allocation to the kernel immediately, and the
+/// resulting page faults are a third of the cost of reading and sending 10 MiB.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 
 impl Encoded {
@@ -62,7 +62,7 @@ impl Encoded {
     }
 }
 
-/// What an action answers.
+/// The output of an action.
 pub trait Output: Serialize {
     /// Whether the action has no result: an empty body in JSON, no result element in XML.
     const EMPTY: bool = false;
@@ -72,13 +72,13 @@ pub trait Output: Serialize {
     }
     /// Writes the members, without the element around them.
     fn write_xml(&self, xml: &mut XmlWriter);
-    /// The same JSON as serde's, of an answer that is so frequent that it writes its own.
+    /// Hand-written JSON encoding for frequent responses. The result must equal serde's.
     fn own_json(&self) -> Option<Vec<u8>> {
         None
     }
 }
 
-/// Encodes what `action` of `api` answered.
+/// Encodes the output of an action.
 pub fn encode_output<T: Output>(
     output: &T,
     protocol: Protocol,
@@ -102,11 +102,11 @@ pub fn encode_output<T: Output>(
     }
 }
 
-/// What writes the members of a result, without the element around them.
+/// A function that writes the members of a result, without the enclosing element.
 pub type WriteResult<'a> = &'a dyn Fn(&mut XmlWriter<'_>);
 
-/// Encodes what `action` of `api` answered in the Query protocol, without a result element if it has no result.
-/// `size_hint` is a guess at the bytes of the result.
+/// Encodes the output of an action in the Query protocol. An action without output has no result element. `size_hint`
+/// estimates the size of the result in bytes.
 pub fn encode_query(
     write_result: Option<WriteResult<'_>>,
     size_hint: usize,
@@ -169,7 +169,7 @@ fn query_error(error: &AwsError, protocol: Protocol, api: &Api, request_id: &str
     buffer
 }
 
-/// Encodes an answer in JSON or CBOR. `size_hint` is a guess at the size of the body, in bytes.
+/// Encodes a response in JSON or CBOR. `size_hint` estimates the size of the body in bytes.
 pub fn encode_document<T: Serialize>(
     output: &T,
     size_hint: usize,
@@ -184,7 +184,7 @@ pub fn encode_document<T: Serialize>(
     };
     match encoded {
         Ok(encoded) => encoded,
-        // Only a shape that the protocol cannot carry gets here, and none of ours is one.
+        // Unreachable in practice: the protocols can represent all of our shapes.
         Err(_) => encode_error(&AwsError::internal_failure(), protocol, api, ""),
     }
 }
@@ -212,11 +212,11 @@ fn write_document<T: Serialize>(
     value.serialize(&mut json).map_err(|_| CannotEncode)
 }
 
-/// A body that is written piece by piece.
+/// A writer that collects a body in chunks.
 #[derive(Default)]
 struct Pieces {
     whole: Vec<Bytes>,
-    /// The last one, which is not full yet.
+    /// The last chunk, which is not full yet.
     last: Vec<u8>,
 }
 
@@ -250,11 +250,11 @@ impl io::Write for Pieces {
     }
 }
 
-/// JSON without spaces, in which bytes are base64. A text would be looked through for what must be escaped, and in base64
-/// nothing must.
+/// A compact JSON formatter that writes bytes as base64. This skips the scan for characters to escape, which base64
+/// never contains.
 struct Json;
 
-/// Bytes that are encoded at once: a multiple of three, so that only the last piece is filled up.
+/// Bytes encoded per step. It is a multiple of three, so that only the last chunk is padded.
 const BASE64_PIECE_BYTES: usize = 3 * 1_024;
 
 impl serde_json::ser::Formatter for Json {
@@ -281,7 +281,7 @@ pub struct ServiceErrorBody<'a> {
     pub message: &'a str,
 }
 
-/// The one error whose member AWS spells with a capital.
+/// The only error for which AWS capitalizes the `Message` member.
 #[derive(Serialize)]
 struct SerializationErrorBody<'a> {
     __type: &'a str,
@@ -338,7 +338,7 @@ mod tests {
     use crate::protocol::member::Blob;
 
     #[test]
-    fn bytes_of_any_length_are_base64_in_json() {
+    fn bytes_of_any_length_are_encoded_as_base64_in_json() {
         let piece = BASE64_PIECE_BYTES;
         for length in [
             0,
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_document_in_pieces_is_what_it_is_in_one() {
+    fn chunked_encoding_equals_contiguous_encoding() {
         let blobs: Vec<Blob> = (0..5_000)
             .map(|n| Blob(vec![n as u8; 500].into()))
             .collect();

@@ -1,4 +1,4 @@
-//! Frames of `application/vnd.amazon.eventstream`, as an answer that goes on carries them. Never reads them.
+//! Encodes the `application/vnd.amazon.eventstream` frames of a streaming response. There is no decoder.
 //!
 //! ```text
 //! u32 total length | u32 headers length | u32 CRC-32 of these 8 bytes
@@ -10,12 +10,12 @@
 use bytes::Bytes;
 use thiserror::Error;
 
-/// `Content-Type` of the answer.
+/// The `Content-Type` of the response.
 pub const CONTENT_TYPE: &str = "application/vnd.amazon.eventstream";
 
-/// Bytes of one frame's payload: what the SDKs' decoders take.
+/// The largest frame payload that the SDKs' decoders accept.
 pub const PAYLOAD_BYTES_MAX: usize = 24 * 1024 * 1024;
-/// Bytes of one frame's headers: the same.
+/// The largest header section that the SDKs' decoders accept.
 pub const HEADERS_BYTES_MAX: usize = 128 * 1024;
 /// Bytes before the headers, with their checksum.
 const PRELUDE_BYTES: usize = 12;
@@ -29,12 +29,12 @@ const STRING: u8 = 7;
 #[error("the data exceeds the maximum size of an event stream frame")]
 pub struct FrameTooLong;
 
-/// A frame with headers that are strings, in their order.
+/// Encodes a frame with string headers in the given order.
 pub fn frame(headers: &[(&str, &str)], payload: &[u8]) -> Result<Bytes, FrameTooLong> {
     let mut block = Vec::with_capacity(128);
     for (name, value) in headers {
         let name_len = u8::try_from(name.len()).map_err(|_| FrameTooLong)?;
-        // The length is signed where the decoders are written in Java.
+        // The Java decoders read the length as a signed number.
         let value_len = i16::try_from(value.len()).map_err(|_| FrameTooLong)?;
         block.push(name_len);
         block.extend_from_slice(name.as_bytes());
@@ -58,7 +58,7 @@ pub fn frame(headers: &[(&str, &str)], payload: &[u8]) -> Result<Bytes, FrameToo
     Ok(frame.into())
 }
 
-/// Appends the checksum of all that is there.
+/// Appends the CRC-32 of the frame's bytes so far.
 fn seal(frame: &mut Vec<u8>) {
     frame.extend_from_slice(&crc32fast::hash(frame).to_be_bytes());
 }
@@ -69,9 +69,9 @@ mod tests {
 
     use super::*;
 
-    /// The vectors that come with the format's definition.
+    /// Uses the test vectors from the format's specification.
     #[test]
-    fn frames_are_those_of_the_definition() {
+    fn frames_match_specification_test_vectors() {
         let empty = frame(&[], b"").unwrap();
         assert_eq!(hex(&empty), "000000100000000005c248eb7d98c8ff");
         let payload = frame(&[], b"{'foo':'bar'}").unwrap();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused() {
+    fn oversized_frame_is_rejected() {
         let long = "v".repeat(32_768);
         assert!(frame(&[("n", &long[1..])], b"").is_ok());
         assert_eq!(frame(&[("n", &long)], b""), Err(FrameTooLong));

@@ -1,8 +1,8 @@
-//! The Query protocol's form: dotted keys such as `Attribute.1.Name` as a tree.
+//! Parses the Query protocol's form into a tree of dotted keys such as `Attribute.1.Name`.
 //!
-//! Keys come from the URL's query and from a POST's body; the first of two equal keys wins. Lists are
-//! flattened: `Name.1`, `Name.2`, in the order of their numbers, gaps allowed. A list of one may go
-//! without a number, as the oldest clients write it: `Attribute.Name=...`, `AttributeName=All`.
+//! Keys come from the URL's query and from a POST body. For duplicate keys, the first wins. Lists are flattened
+//! (`Name.1`, `Name.2`) and sorted by number, with gaps allowed. A one-element list may omit the number, as the oldest
+//! clients do: `Attribute.Name=...`, `AttributeName=All`.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -12,10 +12,10 @@ use bytes::Bytes;
 use crate::error::AwsError;
 use crate::protocol::json::{NOT_BASE64, from_base64};
 
-/// Pairs in one form. A batch of 10 with 10 attributes each and 4 keys an attribute is 460; but some clients ask for all the
-/// names of attributes that they ever asked for, again and again.
+/// Key-value pairs in one form. A batch of 10 messages with 10 attributes each has 460, but some clients resend every
+/// attribute name that they have ever requested.
 pub const FORM_PAIRS_MAX: usize = 16_384;
-/// Nodes of the tree: what a form of a few bytes a key can take in memory, 2 MiB. The batch above is 563.
+/// Nodes in the tree, which limits its memory to about 2 MiB for short keys. The batch above has 563.
 const FORM_NODES_MAX: usize = 16_384;
 /// Dots in one key: `SendMessageBatchRequestEntry.1.MessageAttribute.1.Value.BinaryListValue.1` has 6.
 const FORM_DEPTH_MAX: usize = 10;
@@ -59,7 +59,7 @@ impl Form {
         Ok(root)
     }
 
-    /// Whether nothing was asked.
+    /// Whether the form has no parameters.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.value.is_none() && self.children.is_empty()
@@ -148,7 +148,7 @@ impl Form {
         elements.into_iter().map(|(_, form)| form).collect()
     }
 
-    /// Whether something stands at `key` that is not an empty list.
+    /// Whether `key` has a value other than an empty list.
     #[inline]
     pub fn has(&self, key: &str) -> bool {
         self.children
@@ -170,7 +170,7 @@ impl Form {
             .collect()
     }
 
-    /// The texts of the list at `key`, if there is one, be it empty.
+    /// The strings of the list at `key`, or `None` if it is absent. The list may be empty.
     #[inline]
     pub fn opt_texts(&self, key: &str) -> Option<Vec<String>> {
         self.children.contains_key(key).then(|| self.texts(key))
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_keep_the_order_of_their_numbers() {
+    fn list_elements_are_sorted_by_number() {
         let form = Form::parse(
             b"",
             b"A.10=ten&A.2=two&A.1=one&A.x=none&B.member.1=b&M.entry.1.key=k&M.entry.1.value=v",
@@ -208,14 +208,14 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_one_may_go_without_a_number() {
+    fn single_element_list_may_omit_its_number() {
         let form = Form::parse(b"", b"A=all&B.Name=n&B.Value=v").unwrap();
         assert_eq!(form.texts("A"), ["all"]);
         assert_eq!(form.text_map("B", "Name", "Value")["n"], "v");
     }
 
     #[test]
-    fn an_empty_text_is_an_empty_list() {
+    fn empty_string_is_an_empty_list() {
         let form = Form::parse(b"", b"A=&B.1=").unwrap();
         assert!(form.texts("A").is_empty());
         assert_eq!(form.opt_texts("A"), Some(Vec::new()));
@@ -223,14 +223,14 @@ mod tests {
     }
 
     #[test]
-    fn the_body_goes_before_the_query() {
+    fn body_takes_precedence_over_query() {
         let form = Form::parse(b"Action=FromQuery&Only=query", b"Action=From+Body%21").unwrap();
         assert_eq!(form.get("Action"), Some("From Body!"));
         assert_eq!(form.get("Only"), Some("query"));
     }
 
     #[test]
-    fn a_form_is_bounded() {
+    fn oversized_form_is_rejected() {
         assert!(Form::parse(b"", "a=1&".repeat(FORM_PAIRS_MAX).as_bytes()).is_ok());
         assert!(Form::parse(b"", "a=1&".repeat(FORM_PAIRS_MAX + 1).as_bytes()).is_err());
         assert!(

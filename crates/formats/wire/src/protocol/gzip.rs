@@ -1,4 +1,4 @@
-//! Bodies that a client has compressed, as SDKs do with reports of metrics.
+//! Decompresses gzip request bodies, which SDKs send for metric data.
 
 use std::io::Read as _;
 
@@ -7,10 +7,10 @@ use flate2::read::GzDecoder;
 
 use crate::error::AwsError;
 
-/// The body as it was before, which has so many bytes at most.
+/// Decompresses a body. Fails if the result exceeds `bytes_max`.
 pub(crate) fn unpack(body: &[u8], bytes_max: usize) -> Result<Bytes, AwsError> {
     let mut unpacked = Vec::new();
-    // One more, to see that there is more.
+    // Read one extra byte to detect that the limit is exceeded.
     let mut decoder = GzDecoder::new(body).take(bytes_max as u64 + 1);
     if decoder.read_to_end(&mut unpacked).is_err() {
         return Err(AwsError::serialization(
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bomb_is_refused() {
+    fn decompression_bomb_is_rejected() {
         let mut packed = GzEncoder::new(Vec::new(), Compression::default());
         packed.write_all(&[7; 5_000]).unwrap();
         let packed = packed.finish().unwrap();

@@ -1,8 +1,8 @@
-//! Reading JSON as AWS's own framework reads it, straight into typed shapes.
+//! Deserializes JSON directly into typed shapes, with the same leniency as AWS.
 //!
-//! Where serde would refuse a number for a string, AWS takes it; where both refuse, the wording is
-//! AWS's. Unknown members are ignored and `null` is absence. Nothing here builds a tree of values.
-//! The readers of strings, integers, lists and maps serve CBOR too; [`super::member`] chooses.
+//! Unlike serde, AWS accepts a number where a string is expected. Errors use AWS's wording. Unknown members are
+//! ignored, and `null` means absent. No tree of values is built. CBOR shares the readers of strings, integers, lists
+//! and maps; [`super::member`] selects the reader.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,10 +22,10 @@ const BASE64_LENIENT: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Elements of one list. Far more than any action takes, so that a batch of too many is counted in AWS's
-/// words, and few enough that `[{},{},...]` cannot make a body many times its size in memory.
+/// Elements in one list. This is well above any action's limit, so that an oversized batch gets AWS's error, but low
+/// enough that `[{},{},...]` cannot take many times the body's size in memory.
 const LIST_ELEMENTS_MAX: usize = 1_024;
-/// Elements of a list of names that clients let grow.
+/// Elements in a list of names that some clients grow without bound.
 const TEXTS_MAX: usize = 65_536;
 /// Entries of one map: tags may be 50 in SQS and 200 in Kinesis, attributes 21, a message's attributes 10.
 const MAP_ENTRIES_MAX: usize = 256;
@@ -43,12 +43,12 @@ pub fn from_slice<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AwsError>
     match read {
         Ok(Document(value)) => Ok(value),
         Err(e) if e.is_data() => Err(AwsError::serialization(wording(&e))),
-        // AWS says nothing about what is wrong with a document that is not JSON.
+        // AWS returns no message for malformed JSON.
         Err(_) => Err(AwsError::serialization("")),
     }
 }
 
-/// The message without the place that serde_json adds, which AWS does not give.
+/// The error message without the position that serde_json appends, which AWS omits.
 fn wording(e: &serde_json::Error) -> String {
     let text = e.to_string();
     text.rsplit_once(" at line ")
@@ -56,7 +56,8 @@ fn wording(e: &serde_json::Error) -> String {
         .to_owned()
 }
 
-/// A body that begins as an object does. Of what else a value may be, nothing is compiled for it: there is one of these for each action.
+/// A body that is known to start with `{`. It is instantiated for every action, so it has no code for other value
+/// types.
 pub(super) struct Document<T>(pub(super) T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Document<T> {
@@ -115,7 +116,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Structure<T> {
     }
 }
 
-/// Reads a string. A list in its place is worded otherwise in a member than in a list or a map.
+/// Reads a string. The error for a list differs between a structure member and a list or map element.
 struct TextVisitor {
     list_found: &'static str,
 }
@@ -177,12 +178,12 @@ pub fn opt_text<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Er
     d.deserialize_any(TextVisitor::MEMBER)
 }
 
-/// What AWS says where bytes are not in base64.
+/// AWS's message for invalid base64.
 pub(crate) const NOT_BASE64: &str = "Invalid base64 encoded data";
 
-/// The bytes that a text in base64 stands for, with or without padding.
+/// Decodes base64 with or without padding.
 pub(crate) fn from_base64(text: impl AsRef<[u8]>) -> Option<Bytes> {
-    // By far most texts are padded.
+    // Fast path: most input is padded.
     let strict = base64_simd::STANDARD.decode_to_vec(&text).ok();
     let bytes = strict.or_else(|| BASE64_LENIENT.decode(text).ok())?;
     Some(bytes.into())
@@ -285,7 +286,7 @@ impl<'de> Member<'de> for StrictText {
     }
 }
 
-/// A shape that may stand in a list or a map.
+/// A structure that can be an element of a list or a map.
 pub trait JsonStructure {}
 
 impl<T: JsonStructure> JsonStructure for Box<T> {}
@@ -365,8 +366,8 @@ pub fn texts<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
         .map(Option::unwrap_or_default)
 }
 
-/// For `deserialize_with`: a list of strings as long as a body may be, empty if null. Some clients send all that they ever
-/// asked for, again and again.
+/// For `deserialize_with`: a list of up to `TEXTS_MAX` strings, empty if null. Some clients resend every name that
+/// they have ever requested.
 pub fn many_texts<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
     d.deserialize_any(ListVisitor::of_at_most(TEXTS_MAX))
         .map(Option::unwrap_or_default)
@@ -443,7 +444,7 @@ where
         .map(Option::unwrap_or_default)
 }
 
-/// A structure, where there may be none.
+/// Reads an optional structure.
 pub(super) fn opt_structure<'de, D, T>(d: D) -> Result<Option<T>, D::Error>
 where
     D: Deserializer<'de>,
@@ -452,13 +453,13 @@ where
     Ok(Option::<Structure<T>>::deserialize(d)?.map(|s| s.0))
 }
 
-/// A list of strings, where there may be none.
+/// Reads an optional list of strings.
 pub(crate) fn opt_texts<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Vec<String>>, D::Error> {
     let list = d.deserialize_any(ListVisitor::<StrictText>::of_at_most(LIST_ELEMENTS_MAX))?;
     Ok(list.map(|list| list.into_iter().map(|text| text.0).collect()))
 }
 
-/// A list of structures, where there may be none.
+/// Reads an optional list of structures.
 pub(super) fn opt_list<'de, D, T>(d: D) -> Result<Option<Vec<T>>, D::Error>
 where
     D: Deserializer<'de>,
@@ -467,7 +468,7 @@ where
     d.deserialize_any(ListVisitor::of_at_most(LIST_ELEMENTS_MAX))
 }
 
-/// A map of strings, where there may be none.
+/// Reads an optional map of strings.
 pub(super) fn opt_text_map<'de, D: Deserializer<'de>>(
     d: D,
 ) -> Result<Option<BTreeMap<String, String>>, D::Error> {

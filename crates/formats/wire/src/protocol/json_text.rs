@@ -1,10 +1,11 @@
-//! Writing long texts into JSON. serde looks at each byte by itself, which is most of the work of an answer that carries messages.
+//! Fast JSON string escaping. serde checks one byte at a time, which dominates the cost of responses that contain
+//! messages.
 
-/// Bytes that are looked at together.
+/// Bytes that are checked together.
 const BLOCK: usize = 32;
 const HEX: &[u8; 16] = b"0123456789abcdef";
 
-/// Appends a text, which is UTF-8, as a string of JSON.
+/// Appends UTF-8 text as a JSON string.
 pub fn write_text(json: &mut Vec<u8>, text: &[u8]) {
     json.push(b'"');
     let (blocks, rest) = text.as_chunks::<BLOCK>();
@@ -27,7 +28,7 @@ const fn is_marked(byte: u8) -> bool {
     byte == b'"' || byte == b'\\'
 }
 
-/// Looks at all of them without a branch, which is a few instructions for a block.
+/// Whether any byte satisfies the predicate. The loop has no branch, so a block takes only a few instructions.
 fn has(bytes: &[u8], is_wanted: impl Fn(u8) -> bool) -> bool {
     bytes
         .iter()
@@ -41,7 +42,8 @@ fn write_block(json: &mut Vec<u8>, block: &[u8]) {
         }
         return;
     }
-    // A document within a text has a quote every few bytes, too many to branch at: the backslash in front of it stands there already.
+    // Embedded JSON has a quote every few bytes, too often to branch on. The buffer is therefore prefilled with
+    // backslashes.
     let mut written = [b'\\'; 2 * BLOCK];
     let mut end = 0;
     for &byte in block {
@@ -83,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn each_character_is_as_serde_writes_it() {
+    fn every_character_is_escaped_like_serde() {
         let all: String = (0..0x3000).filter_map(char::from_u32).collect();
         assert_eq!(written(&all), serde_json::to_string(&all).unwrap());
     }
 
     proptest! {
         #[test]
-        fn any_text_is_as_serde_writes_it(plain in "[a-z]{0,70}", text in "(\\PC|[\"\\\\\n\u{1}]){0,40}") {
+        fn arbitrary_text_is_escaped_like_serde(plain in "[a-z]{0,70}", text in "(\\PC|[\"\\\\\n\u{1}]){0,40}") {
             let text = plain + &text;
             prop_assert_eq!(written(&text), serde_json::to_string(&text).unwrap());
         }

@@ -1,7 +1,7 @@
-//! The members of a shape, in JSON and in CBOR: a reader for each kind, and the two kinds that the
-//! protocols write differently, blobs and times.
+//! Readers for each type of structure member in JSON and CBOR, and the two types that the protocols encode differently:
+//! blobs and timestamps.
 //!
-//! An absent member is `None`, as is `null`; what is required is for validation to say.
+//! An absent or `null` member is `None`. Validation checks required members later.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use super::json::{self, JsonStructure};
 
 /// A kind of member that a request may have.
 pub trait Member<'de>: Sized {
-    /// Reads it, or says in AWS's words of what type it is not.
+    /// Reads the member. A type mismatch gives AWS's error message.
     fn read<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error>;
 }
 
@@ -25,9 +25,9 @@ pub fn read<'de, D: Deserializer<'de>, T: Member<'de>>(d: D) -> Result<T, D::Err
     T::read(d)
 }
 
-/// For `skip_serializing_if`: whether a member of an answer is left out.
+/// For `skip_serializing_if`: decides whether a response member is omitted.
 pub trait Absent {
-    /// Whether it is.
+    /// Whether the member is omitted.
     fn is_absent(&self) -> bool {
         false
     }
@@ -45,7 +45,7 @@ impl<T: Absent> Absent for Box<T> {
     }
 }
 
-/// Members that an answer always has.
+/// Implements [`Absent`] for types that are never omitted.
 macro_rules! always_present {
     ($($kind:ty),*) => { $(impl Absent for $kind {})* };
 }
@@ -60,13 +60,13 @@ impl<'de> Member<'de> for Option<String> {
     }
 }
 
-/// Reads a string, and nothing that would have to be made one: what queues take, streams refuse. Recorded.
+/// Reads a string without coercion. Kinesis was recorded to reject numbers and booleans here, which SQS accepts.
 struct StringVisitor {
     in_json: bool,
 }
 
 impl StringVisitor {
-    /// JSON's reader names the kind of value, CBOR's the value.
+    /// The error for a wrong type. It names the token type in JSON, and the value in CBOR.
     fn refusal<E: Error>(&self, token: &str, value: impl fmt::Display) -> E {
         if self.in_json {
             E::custom(format_args!("{token} can not be converted to a String"))
@@ -185,7 +185,7 @@ impl<'de> Member<'de> for Option<bool> {
     }
 }
 
-/// Characters of a value that an answer quotes. AWS's bound is not known.
+/// The maximum number of characters of a value that an error quotes. AWS's limit is unknown.
 pub(crate) const QUOTED_CHARS_MAX: usize = 4_096;
 
 /// Bytes: base64 in JSON, a byte string in CBOR.
@@ -193,7 +193,7 @@ pub(crate) const QUOTED_CHARS_MAX: usize = 4_096;
 pub struct Blob(pub Bytes);
 
 impl Serialize for Blob {
-    /// In JSON it is the document's writer that makes base64 of it.
+    /// For JSON, the formatter converts the bytes to base64.
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
         s.serialize_bytes(&self.0)
     }
@@ -217,7 +217,7 @@ impl<'de> Member<'de> for Option<Blob> {
                 Ok(None)
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
-                // A record may be long, and an answer is not.
+                // Truncate the value, so that a large record does not cause a large error.
                 let shown: String = text.chars().take(QUOTED_CHARS_MAX).collect();
                 Err(E::custom(format_args!(
                     "'{shown}' can not be converted to a ByteBuffer"
@@ -225,7 +225,7 @@ impl<'de> Member<'de> for Option<Blob> {
             }
         }
         if d.is_human_readable() {
-            // AWS says nothing about what is not in base64.
+            // AWS returns no message for invalid base64.
             let text = json::opt_text(d)?;
             let bytes =
                 text.map(|text| json::from_base64(text).ok_or_else(|| D::Error::custom("")));
@@ -236,8 +236,8 @@ impl<'de> Member<'de> for Option<Blob> {
     }
 }
 
-/// A time as a client gives it, or is given it: seconds with a fraction in JSON, tagged milliseconds in
-/// CBOR. A client may send any, also one before 1970.
+/// A timestamp on the wire: fractional seconds in JSON, tagged milliseconds in CBOR. A client may send any value,
+/// including one before 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EpochTime {
     /// Milliseconds since 1970-01-01T00:00:00Z.
@@ -252,7 +252,7 @@ impl From<Timestamp> for EpochTime {
 }
 
 impl From<EpochTime> for Timestamp {
-    /// What lies before the epoch is the epoch: no record is older.
+    /// Clamps earlier times to the epoch, because no record is older.
     fn from(time: EpochTime) -> Self {
         Self::from_millis(u64::try_from(time.millis).unwrap_or(0))
     }
@@ -268,7 +268,7 @@ impl Serialize for EpochTime {
     }
 }
 
-/// The nearest whole millisecond. Saturates; not a number is zero.
+/// Rounds to the nearest millisecond, saturating. NaN becomes zero.
 pub(super) fn millis_of_secs(secs: f64) -> i64 {
     (secs * 1000.0).round() as i64
 }

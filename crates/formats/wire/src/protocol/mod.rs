@@ -1,4 +1,4 @@
-//! The protocols of AWS: how members are read, and the bytes that answer a request. No service is known here but by name.
+//! The AWS protocols: request decoding and response encoding, independent of any service.
 
 pub mod cbor;
 mod encode;
@@ -31,16 +31,16 @@ pub enum Protocol {
     Cbor11,
     /// CBOR with the action in the path: Smithy's `rpc-v2-cbor`.
     RpcCbor,
-    /// A form or a query string with `Action`, answered in XML.
+    /// A form or a query string with `Action`, with an XML response.
     Query,
-    /// The same, answered in JSON.
+    /// Like `Query`, with a JSON response.
     QueryJson,
     /// JSON, with the action in method and path.
     RestJson,
 }
 
 impl Protocol {
-    /// The content type of answers.
+    /// The content type of responses.
     pub const fn content_type(self) -> &'static str {
         match self {
             Self::Json10 => "application/x-amz-json-1.0",
@@ -52,7 +52,7 @@ impl Protocol {
         }
     }
 
-    /// For metrics.
+    /// The protocol's label in metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Json10 => "json1.0",
@@ -65,7 +65,7 @@ impl Protocol {
         }
     }
 
-    /// Whether it is the Query protocol, however it is answered.
+    /// Whether this is the Query protocol, with either response format.
     pub const fn is_query(self) -> bool {
         matches!(self, Self::Query | Self::QueryJson)
     }

@@ -1,6 +1,7 @@
-//! A writer of what the Query protocol answers: XML, or the same as JSON for callers that ask for it. Never reads either.
+//! Writes Query protocol responses as XML, or as equivalent JSON if the caller requests it. There is no parser.
 //!
-//! A shape writes its members once. Where the two differ, in lists and maps, a method has the names of both.
+//! A shape has one function for both formats. For lists and maps, where the formats differ, a method takes the names
+//! for both.
 
 use std::fmt::{self, Display, Write as _};
 use std::io::Write as _;
@@ -9,17 +10,17 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_types::calendar::date_of;
 
-/// Writes elements into a buffer. Names are ours; text is escaped.
+/// Writes elements into a buffer. Text is escaped; element names are trusted.
 #[derive(Debug)]
 pub struct XmlWriter<'a> {
     out: &'a mut Vec<u8>,
-    /// Elements are members of JSON objects.
+    /// Whether elements are written as JSON object members.
     is_json: bool,
 }
 
 /// A value whose text needs no escaping: a number, a boolean, a digest.
 pub trait Plain: Display {
-    /// Whether it is a text in JSON.
+    /// Whether the value is a string in JSON.
     const IS_TEXT: bool = false;
 }
 
@@ -30,7 +31,7 @@ impl Plain for Moment {
     const IS_TEXT: bool = true;
 }
 
-/// A time in milliseconds since 1970: `2026-12-24T10:30:00Z`, with those of a second if there are any.
+/// Formats milliseconds since 1970 as `2026-12-24T10:30:00Z`, with a fraction if it is nonzero.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment(pub u64);
 
@@ -53,7 +54,7 @@ impl Display for Moment {
 /// The names of a list that has no element around it in XML: `<QueueUrl/><QueueUrl/>`, and in JSON `"queueUrls": [...]`.
 #[derive(Clone, Copy, Debug)]
 pub struct FlatList {
-    /// The member in JSON. AWS begins some of them with a small letter.
+    /// The member name in JSON. AWS starts some of them with a lowercase letter.
     pub member: &'static str,
     /// Each element in XML.
     pub element: &'static str,
@@ -75,7 +76,7 @@ impl<'a> XmlWriter<'a> {
         Self { out, is_json: true }
     }
 
-    /// Writes a whole document: what `write` writes is below its root.
+    /// Writes a complete document. `write` writes the children of the root element.
     pub fn document(&mut self, root: &str, xmlns: &str, write: impl FnOnce(&mut Self)) {
         if self.is_json {
             return self.object(|json| {
@@ -142,7 +143,7 @@ impl<'a> XmlWriter<'a> {
         self.close(name);
     }
 
-    /// [`Self::text_element`] if there is a text. JSON says that there is none.
+    /// Like [`Self::text_element`]. `None` is omitted in XML and is `null` in JSON.
     #[inline]
     pub fn optional_element(&mut self, name: &str, text: Option<&str>) {
         match text {
@@ -172,7 +173,7 @@ impl<'a> XmlWriter<'a> {
         }
     }
 
-    /// [`Self::plain_element`] if there is a value. JSON says that there is none.
+    /// Like [`Self::plain_element`]. `None` is omitted in XML and is `null` in JSON.
     pub fn optional_plain<T: Plain>(&mut self, name: &str, value: Option<T>) {
         match value {
             Some(value) => self.plain_element(name, value),
@@ -228,7 +229,7 @@ impl<'a> XmlWriter<'a> {
         self.close(name);
     }
 
-    /// The elements of a list one after the other. An empty one is absent.
+    /// Writes a flattened list of structures. An empty list is treated as absent.
     pub fn flat_list<T>(
         &mut self,
         names: FlatList,
@@ -248,7 +249,7 @@ impl<'a> XmlWriter<'a> {
         }
     }
 
-    /// The texts of a list one after the other. An empty one is absent.
+    /// Writes a flattened list of strings. An empty list is treated as absent.
     pub fn flat_texts(&mut self, names: FlatList, texts: &[String]) {
         match (self.is_json, texts.is_empty()) {
             (true, true) => self.absent(names.member),
@@ -269,7 +270,7 @@ impl<'a> XmlWriter<'a> {
         self.out.push(b'}');
     }
 
-    /// JSON: a member that has no value.
+    /// JSON: writes a `null` member.
     fn absent(&mut self, name: &str) {
         if self.is_json {
             self.key(name);
@@ -306,7 +307,8 @@ impl<'a> XmlWriter<'a> {
         self.out.push(b':');
     }
 
-    /// JSON: a comma, unless an object or a list has just begun. A text that ends so ends in a quotation mark.
+    /// JSON: writes a comma, unless an object or list was just opened. A string cannot be mistaken for that, because it
+    /// ends in a quote.
     fn separate(&mut self) {
         if !matches!(self.out.last(), Some(b'{' | b'[')) {
             self.out.push(b',');
@@ -318,8 +320,7 @@ impl<'a> XmlWriter<'a> {
         let _ = serde_json::to_writer(&mut *self.out, text);
     }
 
-    /// Text with the characters escaped that XML reserves, and those that a parser would change: a
-    /// carriage return would come back as a line feed.
+    /// Escapes XML's reserved characters and those that a parser would normalize, such as a carriage return.
     fn escape(&mut self, text: &str) {
         let mut rest = text.as_bytes();
         while let Some(at) = rest
@@ -334,8 +335,8 @@ impl<'a> XmlWriter<'a> {
                 b'"' => self.out.extend_from_slice(b"&quot;"),
                 b'\r' => self.out.extend_from_slice(b"&#xD;"),
                 whitespace @ (b'\t' | b'\n') => self.out.push(whitespace),
-                // Not characters of XML at all, not even escaped. An error that quotes what a client
-                // sent may hold them.
+                // XML does not allow these characters, even escaped. An error that quotes client input may contain
+                // them.
                 _ => self.out.extend_from_slice("\u{FFFD}".as_bytes()),
             }
             rest = &rest[at + 1..];

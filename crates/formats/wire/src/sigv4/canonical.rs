@@ -1,24 +1,24 @@
-//! A request in the one form in which it is signed. Source: "Create a signed AWS API request" in the IAM user guide.
+//! Builds the SigV4 canonical request. Source: "Create a signed AWS API request" in the IAM user guide.
 
 use std::fmt::Write as _;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 
-/// Up to so many headers, which is more than SDKs send, it is quicker to go through all than to parse and hash a name.
+/// Up to this many headers, which is more than SDKs send, a linear scan is faster than parsing and hashing a name.
 const FEW_HEADERS: usize = 24;
 
-/// A request, as far as a signature covers it.
+/// The components of a request that a signature covers.
 #[derive(Clone, Copy, Debug)]
 pub struct Signed<'a> {
-    /// Such as POST.
+    /// The HTTP method.
     pub method: &'a Method,
-    /// As it came.
+    /// The URI as received.
     pub uri: &'a Uri,
-    /// As they came.
+    /// The headers as received.
     pub headers: &'a HeaderMap,
-    /// As it came: packed, if it is packed.
+    /// The body as received, before any decompression.
     pub body: &'a [u8],
-    /// Whether the body is still to come. Then it is not what was signed, but what the client says in its place.
+    /// Whether the body is streamed. The signature then covers a placeholder instead of the body's hash.
     pub is_streamed: bool,
 }
 
@@ -41,7 +41,7 @@ impl Signed<'_> {
         )
     }
 
-    /// The same with another canonical path.
+    /// Like [`Self::canonical`], with a custom canonical path.
     pub(super) fn canonical_with(
         &self,
         write_path: impl FnOnce(&mut String),
@@ -70,9 +70,9 @@ impl Signed<'_> {
         text
     }
 
-    /// The values of a header, in the order in which they came.
+    /// Writes the values of a header in the order received.
     fn write_header(&self, text: &mut Vec<u8>, name: &[u8], host: &[u8]) {
-        // HTTP/2 has it by another name, and some clients sign it by that.
+        // HTTP/2 calls this header `:authority`, and some clients sign it under that name.
         if matches!(name, b"host" | b":authority") {
             return text.extend_from_slice(host);
         }
@@ -86,7 +86,7 @@ impl Signed<'_> {
         if self.headers.len() <= FEW_HEADERS {
             for (found, value) in self.headers {
                 let found = found.as_str().as_bytes();
-                // The first is the rule, and compares many bytes at once.
+                // The exact comparison is the common case, and is faster.
                 if found == name || found.eq_ignore_ascii_case(name) {
                     write(value);
                 }
@@ -94,19 +94,19 @@ impl Signed<'_> {
         } else if let Ok(name) = HeaderName::from_bytes(name) {
             self.headers.get_all(name).iter().for_each(write);
         }
-        // A proxy may have sent the body on in pieces.
+        // A proxy may have forwarded the body with chunked encoding.
         if !is_found && name == b"content-length" {
             text.extend(self.body.len().to_string().bytes());
         }
     }
 }
 
-/// Whether a header's value is its own canonical form, as it has no spaces and is ASCII.
+/// Whether a header value is already canonical, because it is ASCII without spaces.
 fn is_word(value: &[u8]) -> bool {
     value.iter().fold(true, |all, b| all & b.is_ascii_graphic())
 }
 
-/// A header's value with one space between its words, and none around them.
+/// Writes a header value, trimmed and with runs of spaces collapsed.
 fn write_value(text: &mut Vec<u8>, value: &[u8]) {
     if is_word(value) {
         return text.extend_from_slice(value);
@@ -120,7 +120,8 @@ fn write_value(text: &mut Vec<u8>, value: &[u8]) {
     }
 }
 
-/// A path without dots and doubled slashes, encoded once more than it came: so sign all services but S3.
+/// Writes a path without dot segments or repeated slashes, and percent-encodes it again. All services except S3 sign
+/// this form.
 fn write_path(text: &mut String, path: &str) {
     if path == "/" || path.is_empty() {
         return text.push('/');
@@ -143,7 +144,7 @@ fn write_path(text: &mut String, path: &str) {
     }
 }
 
-/// The pairs of a query, sorted, without the signature itself.
+/// Writes the sorted query parameters, except the signature.
 fn write_query(text: &mut String, query: &str) {
     if query.is_empty() {
         return;
@@ -168,7 +169,7 @@ fn write_query(text: &mut String, query: &str) {
     }
 }
 
-/// All but letters, digits and `-._~` becomes `%XX`.
+/// Percent-encodes everything except letters, digits and `-._~`.
 pub(super) fn encode(text: &mut String, bytes: &[u8]) {
     for byte in bytes {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(byte) {
@@ -184,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_have_one_form_however_many_there_are() {
+    fn canonical_headers_do_not_depend_on_header_count() {
         for others in [0, FEW_HEADERS] {
             let mut headers = HeaderMap::new();
             for (name, value) in [("b", "2"), ("a", " x  y "), ("b", "1"), ("empty", "")] {
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_and_queries_have_one_form() {
+    fn paths_and_queries_are_canonicalized() {
         for (path, canonical) in [
             ("", "/"),
             ("/", "/"),

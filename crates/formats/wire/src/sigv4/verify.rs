@@ -1,7 +1,8 @@
-//! Whether a signature is one of a request, made lately, for the service that is called.
+//! Verifies that a signature matches the request, is recent, and is scoped to the called service.
 //!
-//! What needs neither key nor body is checked by [`Signature::terms`], so that a request can be refused before its body is read.
-//! Source of the refusals' order and words: recorded answers of AWS, and "Troubleshoot Signature Version 4 requests".
+//! [`Signature::terms`] runs the checks that need neither the key nor the body, so that a request can be rejected
+//! before its body is read. The order and wording of errors follow recorded AWS responses and "Troubleshoot Signature
+//! Version 4 requests".
 
 use std::borrow::Cow;
 
@@ -16,34 +17,34 @@ use super::{ALGORITHM, Signature, Signed};
 use crate::error::AwsError;
 use crate::protocol::TARGET;
 
-/// By how much the time of a signature may be off, either way. AWS's streams and tables take 5 minutes only.
+/// The allowed clock skew in either direction. AWS allows only 5 minutes for Kinesis and DynamoDB.
 const SKEW_SECS_MAX: i64 = 900;
-/// For how long a URL can be signed at most.
+/// The maximum validity of a presigned URL.
 const EXPIRES_SECS_MAX: i64 = 604_800;
-/// `YYYYMMDD`, which a time begins with.
+/// The length of `YYYYMMDD`, the date prefix of a timestamp.
 const DAY_LEN: usize = 8;
 /// `YYYYMMDDTHHMMSSZ`.
 const TIME_LEN: usize = 16;
-/// Of a SHA-256 in hexadecimal.
+/// The length of a SHA-256 hash in hexadecimal.
 const DIGITS: usize = 64;
 const TIME: &str = "x-amz-date";
 const TOKEN: &str = "x-amz-security-token";
 const BODY_HASH: &str = "x-amz-content-sha256";
-/// What clients sign in the place of a body that they do not know yet.
+/// The placeholders that clients sign instead of the hash of a streamed body.
 const UNKNOWN_BODIES: [&str; 2] = ["UNSIGNED-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"];
 
-/// What a request says of its signature beside the signature.
+/// The signing parameters of a request, other than the signature and its scope.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// When it was signed, as it says.
+    /// The declared signing time.
     pub(super) time: [u8; TIME_LEN],
-    /// The token of a temporary key.
+    /// The session token of temporary credentials.
     pub token: Option<String>,
-    /// The hash of its body, if it says one.
+    /// The declared hash of the body, if any.
     body_hash: Option<HeaderValue>,
 }
 
-/// The first value of each header that bears on a signature.
+/// The first value of each header that affects signature verification.
 #[derive(Default)]
 struct Said<'h> {
     amz_date: Option<&'h HeaderValue>,
@@ -54,7 +55,7 @@ struct Said<'h> {
 }
 
 impl<'h> Said<'h> {
-    /// In one pass, which is quicker than to hash five names.
+    /// Collects the headers in one pass, which is faster than five hash lookups.
     fn of(headers: &'h HeaderMap) -> Self {
         let mut said = Self::default();
         for (name, value) in headers {
@@ -80,10 +81,11 @@ fn trimmed(value: &HeaderValue) -> Cow<'_, str> {
 }
 
 impl Signature {
-    /// Checks what needs neither the key nor the body: that the signature is of now and covers what it must.
+    /// Runs the checks that need neither the key nor the body: the signature must be current and cover the required
+    /// headers.
     ///
     /// # Errors
-    /// AWS's answer to what is wrong.
+    /// Returns AWS's error for the first check that fails.
     pub fn terms(&self, uri: &Uri, headers: &HeaderMap, now: BasicTime) -> Result<Terms, AwsError> {
         let in_query = |wanted: &str| {
             let mut pairs = form_urlencoded::parse(uri.query()?.as_bytes());
@@ -103,7 +105,7 @@ impl Signature {
                 "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.",
             ));
         }
-        // Or anybody on the way could change what the request does.
+        // Otherwise an intermediary could change the request's action.
         if said.target.is_some() && !signs_target {
             return Err(AwsError::wrong_signature(
                 "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
@@ -158,10 +160,10 @@ impl Signature {
         })
     }
 
-    /// Checks that it was made for the service that is called, by its name in signatures.
+    /// Checks that the signature is scoped to the service with this signing name.
     ///
     /// # Errors
-    /// It was made for another one.
+    /// The signature is scoped to another service.
     pub fn is_for(&self, wanted: &str) -> Result<(), AwsError> {
         if self.service == wanted {
             return Ok(());
@@ -174,7 +176,7 @@ impl Signature {
     /// Checks the signature itself. `hosts` are the names by which the client may have called this server.
     ///
     /// # Errors
-    /// It is not of this request, or not by this key. The answer has what should have been signed.
+    /// The signature does not match this request and key. The error contains the expected canonical request.
     pub fn verify<'h>(
         &self,
         request: &Signed<'_>,
@@ -227,7 +229,7 @@ impl Signature {
     }
 }
 
-/// A SHA-256 in small hexadecimal digits.
+/// Formats a SHA-256 hash as lowercase hexadecimal.
 pub(super) fn digits(hash: &[u8]) -> [u8; DIGITS] {
     let mut digits = [0; DIGITS];
     write_hex(hash, &mut digits);
@@ -238,7 +240,7 @@ pub(super) fn hash_digits(bytes: &[u8]) -> [u8; DIGITS] {
     digits(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
-/// How long it takes does not tell how much of a signature is right.
+/// Compares signatures in constant time.
 pub(super) fn is_same(right: &[u8; DIGITS], given: &[u8]) -> bool {
     let words = |digits: &[u8; DIGITS]| -> [u64; 8] {
         std::array::from_fn(|n| u64::from_ne_bytes(digits.as_chunks().0[n]))
@@ -248,7 +250,7 @@ pub(super) fn is_same(right: &[u8; DIGITS], given: &[u8]) -> bool {
         .is_ok_and(|given| words(right).ct_eq(&words(given)).into())
 }
 
-/// For how many seconds a URL is signed.
+/// Parses the validity of a presigned URL, in seconds.
 fn expires(written: Option<String>) -> Result<i64, AwsError> {
     let secs = written.as_ref().and_then(|text| text.parse().ok());
     match secs {
@@ -285,7 +287,7 @@ fn check_time(time: BasicTime, now: BasicTime, expires: Option<i64>) -> Result<(
     }
 }
 
-/// What signs: a secret, bound to a day, a region and a service.
+/// A signing key, derived from a secret, a date, a region and a service.
 #[derive(Clone)]
 pub struct SigningKey(pub(super) hmac::Key);
 
@@ -296,7 +298,7 @@ impl std::fmt::Debug for SigningKey {
 }
 
 impl SigningKey {
-    /// The key of a scope. `day` is as in the scope: `20150830`.
+    /// Derives the key for a credential scope. `day` has the form `20150830`.
     pub fn new(secret: &str, day: &str, region: &str, service: &str) -> Self {
         let first = hmac::Key::new(hmac::HMAC_SHA256, format!("AWS4{secret}").as_bytes());
         let words = [day, region, service, "aws4_request"];

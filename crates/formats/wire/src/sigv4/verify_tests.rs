@@ -1,4 +1,4 @@
-//! Signatures that AWS has published, and what becomes of a request that was signed otherwise than it came.
+//! Tests verification with AWS's published signatures and with requests that were modified after signing.
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 use levada_types::calendar::BasicTime;
@@ -36,7 +36,7 @@ impl Request {
         }
     }
 
-    /// Puts a signature into the header, of these headers.
+    /// Adds an `Authorization` header that signs the headers in `names`.
     fn signed(mut self, service: &str, names: &str, signature: &str) -> Self {
         let value = format!(
             "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/{service}/aws4_request, SignedHeaders={names}, Signature={signature}"
@@ -84,7 +84,7 @@ fn vanilla(method: Method, uri: &str, signature: &str) -> Request {
 
 /// The example of the IAM user guide, and some of the cases that come with AWS's libraries.
 #[test]
-fn published_signatures_are_right() {
+fn published_signatures_verify() {
     let form = "application/x-www-form-urlencoded; charset=utf-8";
     let list_users = Request::new(
         Method::GET,
@@ -124,7 +124,7 @@ fn published_signatures_are_right() {
 }
 
 #[test]
-fn any_of_the_servers_names_may_be_signed() {
+fn signature_may_use_any_host_name_of_the_server() {
     let get = "5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31";
     let request = vanilla(Method::GET, "/", get);
     assert_eq!(request.check(TIME, &["upstream:4566", HOST]), Ok(()));
@@ -133,7 +133,7 @@ fn any_of_the_servers_names_may_be_signed() {
         (said.query_code, said.status),
         ("SignatureDoesNotMatch", 403)
     );
-    // What implementers compare with what they have signed.
+    // Client authors compare this text with the request that they signed.
     assert!(said.message.contains("\nhost:upstream:4566\n"), "{said}");
     assert!(
         said.message
@@ -143,7 +143,7 @@ fn any_of_the_servers_names_may_be_signed() {
 }
 
 #[test]
-fn a_changed_request_is_refused() {
+fn modified_request_is_rejected() {
     let get = "5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31";
     let mut body = vanilla(Method::GET, "/", get);
     body.body = b"more".to_vec();
@@ -168,7 +168,7 @@ fn a_changed_request_is_refused() {
 }
 
 #[test]
-fn a_signature_holds_for_a_while() {
+fn signature_is_valid_only_within_clock_skew() {
     let get = "5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31";
     let request = vanilla(Method::GET, "/", get);
     for now in ["20150830T122100Z", "20150830T125100Z"] {
@@ -187,7 +187,7 @@ fn a_signature_holds_for_a_while() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn errors_identify_the_invalid_component() {
     let names = "host;x-amz-date";
     let plain = |headers: &[(&'static str, &str)]| Request::new(Method::POST, "/", headers, "");
     let dated = [("x-amz-date", TIME)];
@@ -236,7 +236,7 @@ fn what_is_wrong_is_named() {
 }
 
 #[test]
-fn a_url_is_signed_for_as_long_as_it_says() {
+fn presigned_url_is_valid_until_it_expires() {
     let url = |expires: &str| {
         let uri = format!(
             "/?Action=ListQueues&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIDEXAMPLE%2F20150830%2Fus-east-1%2Fsqs%2Faws4_request&X-Amz-Date={TIME}&{expires}X-Amz-SignedHeaders=host&X-Amz-Signature=00"

@@ -1,4 +1,4 @@
-//! The ARNs that SNS is given: of topics, subscriptions, applications and endpoints of platforms, and queues.
+//! The ARNs in SNS requests: topics, subscriptions, platform applications, platform endpoints and queues.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,12 +8,12 @@ use levada_types::{AccountId, Region, is_fifo_or_standard_name};
 
 use super::SnsError;
 
-/// Parts of an ARN, the resource counted as one however many colons it has.
+/// The number of fields in an ARN. The resource is one field, even if it contains colons.
 const ARN_PARTS: usize = 6;
 /// Characters in a UUID.
 const UUID_LEN: usize = 36;
 
-/// A topic's name: 1 to 256 of `[A-Za-z0-9_-]`, where a FIFO topic ends in `.fifo` (counted).
+/// A topic name: 1 to 256 characters of `[A-Za-z0-9_-]`, including the `.fifo` suffix of a FIFO topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicName(Box<str>);
 
@@ -46,14 +46,14 @@ impl FromStr for TopicName {
     }
 }
 
-/// The parts of an ARN that matter here.
+/// The fields of an ARN that SNS uses.
 struct Parts<'a> {
     region: Region,
     account: AccountId,
     resource: &'a str,
 }
 
-/// Takes an ARN of `service` apart. `parameter` is where it was given.
+/// Splits an ARN of `service` into fields. Errors name the request parameter `parameter`.
 fn parts<'a>(text: &'a str, service: &str, parameter: &str) -> Result<Parts<'a>, SnsError> {
     let elements: Vec<&str> = text.splitn(ARN_PARTS, ':').collect();
     let &[arn, partition, its_service, region, account, resource] = elements.as_slice() else {
@@ -69,7 +69,7 @@ fn parts<'a>(text: &'a str, service: &str, parameter: &str) -> Result<Parts<'a>,
     }
     let its_region = region.parse::<Region>();
     if !partition.starts_with("aws") {
-        // Of what stands where the region should be, AWS knows no partition.
+        // AWS reports the expected partition as `null` if the region is malformed.
         let known = its_region.as_ref().ok();
         let known = known.filter(|region| region.as_str().contains('-'));
         let right = known.map_or("null", Region::partition);
@@ -89,7 +89,7 @@ fn parts<'a>(text: &'a str, service: &str, parameter: &str) -> Result<Parts<'a>,
 /// A topic's full name: `arn:<partition>:sns:<region>:<account>:<name>`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicArn {
-    /// The region that the topic was made in.
+    /// The topic's region.
     pub region: Region,
     /// The account that owns it.
     pub account: AccountId,
@@ -98,7 +98,7 @@ pub struct TopicArn {
 }
 
 impl TopicArn {
-    /// From the parameter of that name.
+    /// Parses the value of the request parameter `parameter`.
     pub fn parse(text: &str, parameter: &str) -> Result<Self, SnsError> {
         let parts = parts(text, "sns", parameter)?;
         let name = parts.resource.parse();
@@ -123,17 +123,17 @@ impl fmt::Display for TopicArn {
     }
 }
 
-/// A subscription's full name: its topic's, a colon and a UUID.
+/// A subscription's ARN: the topic's ARN, a colon and a UUID.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubscriptionArn {
     /// The topic.
     pub topic: TopicArn,
-    /// A UUID in small letters.
+    /// A lowercase UUID.
     pub id: Box<str>,
 }
 
 impl SubscriptionArn {
-    /// From the parameter `SubscriptionArn`.
+    /// Parses the `SubscriptionArn` parameter.
     pub fn parse(text: &str) -> Result<Self, SnsError> {
         const PARAMETER: &str = "SubscriptionArn";
         if text.is_empty() {
@@ -170,7 +170,7 @@ fn is_uuid(text: &str) -> bool {
         })
 }
 
-/// What a platform's ARN ends with, such as `app/GCM/phones`.
+/// Splits the resource of a platform ARN, such as `app/GCM/phones`.
 fn platform_resource<'a>(
     text: &'a str,
     parameter: &str,
@@ -189,21 +189,21 @@ fn platform_resource<'a>(
     Ok((parts, found))
 }
 
-/// The full name of an application of a platform: `arn:aws:sns:<region>:<account>:app/<platform>/<name>`.
+/// A platform application's ARN: `arn:aws:sns:<region>:<account>:app/<platform>/<name>`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PlatformApplicationArn {
-    /// The region that it was made in.
+    /// The application's region.
     pub region: Region,
     /// The account that owns it.
     pub account: AccountId,
-    /// Such as `GCM`.
+    /// The push platform, such as `GCM`.
     pub platform: Box<str>,
     /// Its name.
     pub name: Box<str>,
 }
 
 impl PlatformApplicationArn {
-    /// From the parameter `PlatformApplicationArn`.
+    /// Parses the `PlatformApplicationArn` parameter.
     pub fn parse(text: &str) -> Result<Self, SnsError> {
         let (parts, found) = platform_resource(text, "PlatformApplicationArn", "app", 3)?;
         Ok(Self {
@@ -229,7 +229,7 @@ impl fmt::Display for PlatformApplicationArn {
     }
 }
 
-/// The full name of an endpoint of a platform: its application's with `endpoint` for `app`, and a UUID.
+/// A platform endpoint's ARN: the application's ARN with `endpoint` instead of `app`, followed by a UUID.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PlatformEndpointArn {
     /// The application.
@@ -239,7 +239,7 @@ pub struct PlatformEndpointArn {
 }
 
 impl PlatformEndpointArn {
-    /// From the parameter of that name: `EndpointArn` or `TargetArn`.
+    /// Parses the value of `parameter`, which is `EndpointArn` or `TargetArn`.
     pub fn parse(text: &str, parameter: &str) -> Result<Self, SnsError> {
         let (parts, found) = platform_resource(text, parameter, "endpoint", 4)?;
         Ok(Self {
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn names_keep_their_bounds() {
+    fn invalid_topic_names_are_rejected() {
         for good in ["a", "A-b_9", "a.fifo", &"a".repeat(256)] {
             assert_eq!(good.parse::<TopicName>().unwrap().as_str(), good);
         }
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn arns_come_back_as_they_were() {
+    fn arns_round_trip_through_text() {
         let topic = TopicArn::parse(TOPIC, "TopicArn").unwrap();
         assert_eq!(topic.to_string(), TOPIC);
         let text = format!("{TOPIC}:{ID}");
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_arn_is_refused_in_awss_words() {
+    fn invalid_arns_return_aws_error_messages() {
         let topic = |text: &str| message(TopicArn::parse(text, "TopicArn"));
         let too_few = |n: usize| {
             format!(

@@ -1,7 +1,7 @@
-//! What SNS answers when it refuses: every code, its status, and the wordings that several actions share.
+//! SNS errors: every code, its HTTP status, and the messages that several actions share.
 //!
-//! Codes and statuses are those of the public model; `ValidationError` is what the framework answers before SNS
-//! looks at a request. Wordings are AWS's as clients quote them; a comment marks those written from memory.
+//! Codes and statuses come from the public model. `ValidationError` is returned by AWS's framework before SNS handles
+//! the request. The messages are AWS's, as quoted by clients; a comment marks those written from memory.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use crate::error::{AwsError, Fault};
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident, $code:literal, $status:literal;)*) => {
-        /// A code of SNS.
+        /// An SNS error code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum SnsErrorKind {
             $($(#[$doc])* $kind,)*
@@ -33,31 +33,31 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// A policy forbids it.
+    /// A policy denies the request.
     AuthorizationError, "AuthorizationError", 403;
     /// Two entries of a batch have the same id.
     BatchEntryIdsNotDistinct, "BatchEntryIdsNotDistinct", 400;
     /// The messages of a batch are too long together.
     BatchRequestTooLong, "BatchRequestTooLong", 400;
-    /// Two changes of tags at one time.
+    /// The tags were modified concurrently.
     ConcurrentAccess, "ConcurrentAccess", 400;
     /// A batch without entries.
     EmptyBatchRequest, "EmptyBatchRequest", 400;
-    /// The endpoint of a platform is switched off.
+    /// The platform endpoint is disabled.
     EndpointDisabled, "EndpointDisabled", 400;
     /// Too many filter policies.
     FilterPolicyLimitExceeded, "FilterPolicyLimitExceeded", 403;
-    /// A fault of ours.
+    /// An internal error.
     InternalError, "InternalError", 500;
-    /// An entry's id is none.
+    /// A batch entry's ID is invalid.
     InvalidBatchEntryId, "InvalidBatchEntryId", 400;
-    /// A parameter is not what it should be.
+    /// A parameter is invalid.
     InvalidParameter, "InvalidParameter", 400;
-    /// A message attribute is not what it should be.
+    /// A message attribute is invalid.
     ParameterValueInvalid, "ParameterValueInvalid", 400;
-    /// Not over TLS where a policy asks for it, or no signature.
+    /// The request is unsigned, or does not use TLS although a policy requires it.
     InvalidSecurity, "InvalidSecurity", 403;
-    /// It is in a state in which that cannot be done.
+    /// The resource's state does not allow the operation.
     InvalidState, "InvalidState", 400;
     /// KMS: not allowed.
     KmsAccessDenied, "KMSAccessDenied", 400;
@@ -73,13 +73,13 @@ kinds! {
     KmsThrottling, "KMSThrottling", 400;
     /// No such topic, subscription, application or endpoint.
     NotFound, "NotFound", 404;
-    /// The phone's owner wants no messages.
+    /// The phone number has opted out of messages.
     OptedOut, "OptedOut", 400;
-    /// The application of a platform is switched off.
+    /// The platform application is disabled.
     PlatformApplicationDisabled, "PlatformApplicationDisabled", 400;
     /// Too many replays at one time.
     ReplayLimitExceeded, "ReplayLimitExceeded", 403;
-    /// No such resource, of tags and of the sandbox.
+    /// The resource does not exist. Used by the tag and SMS sandbox actions.
     ResourceNotFound, "ResourceNotFound", 404;
     /// A topic of this name was deleted a moment ago, and its tags are still there.
     StaleTag, "StaleTag", 400;
@@ -89,15 +89,15 @@ kinds! {
     TagLimitExceeded, "TagLimitExceeded", 400;
     /// A policy about tags forbids it.
     TagPolicy, "TagPolicy", 400;
-    /// Too many requests. The model has `Throttled` with 429 beside it, which few SDKs know as a reason to try again.
+    /// Too many requests. The model also has `Throttled` with status 429, but few SDKs retry that.
     Throttling, "Throttling", 400;
     /// A batch with too many entries.
     TooManyEntriesInBatchRequest, "TooManyEntriesInBatchRequest", 400;
     /// Too many topics.
     TopicLimitExceeded, "TopicLimitExceeded", 403;
-    /// A parameter of the sandbox is not what it should be.
+    /// A parameter of an SMS sandbox action is invalid.
     UserError, "UserError", 400;
-    /// A parameter is invalid, where the model says so.
+    /// A parameter is invalid, for actions whose model lists this code.
     ValidationException, "ValidationException", 400;
     /// A constraint of the model is violated.
     ValidationError, "ValidationError", 400;
@@ -105,18 +105,18 @@ kinds! {
     Verification, "VerificationException", 400;
 }
 
-/// An answer of refusal: a code and its wording.
+/// An SNS error response: a code and its message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {message}", kind.code())]
 pub struct SnsError {
     /// The code.
     pub kind: SnsErrorKind,
-    /// For people.
+    /// A human-readable message.
     pub message: Cow<'static, str>,
 }
 
 impl SnsError {
-    /// A code with its wording.
+    /// Creates an error with a message.
     pub fn new(kind: SnsErrorKind, message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             kind,
@@ -137,7 +137,7 @@ impl SnsError {
         Self::invalid_parameter(format_args!("{parameter} Reason: {reason}"))
     }
 
-    /// Of a message attribute.
+    /// A message attribute is invalid.
     pub fn invalid_value(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(SnsErrorKind::ParameterValueInvalid, message)
     }
@@ -152,17 +152,17 @@ impl SnsError {
         Self::new(SnsErrorKind::NotFound, "Subscription does not exist")
     }
 
-    /// No such application of a platform.
+    /// The platform application does not exist.
     pub fn platform_application_does_not_exist() -> Self {
         Self::new(SnsErrorKind::NotFound, "PlatformApplication does not exist")
     }
 
-    /// No such endpoint of a platform, where it is asked about.
+    /// The platform endpoint does not exist.
     pub fn endpoint_does_not_exist() -> Self {
         Self::new(SnsErrorKind::NotFound, "Endpoint does not exist")
     }
 
-    /// No such endpoint of a platform, where a message is to go to it.
+    /// The platform endpoint that a message is published to does not exist.
     pub fn no_endpoint_for_target() -> Self {
         Self::invalid_because(
             "TargetArn",
@@ -170,13 +170,13 @@ impl SnsError {
         )
     }
 
-    /// No such endpoint of a platform, where it is to be subscribed.
+    /// The platform endpoint to subscribe does not exist.
     pub fn no_endpoint_to_subscribe(arn: &str) -> Self {
         let reason = format!("Endpoint does not exist for endpoint {arn}");
         Self::invalid_because("Endpoint", reason)
     }
 
-    /// The endpoint of a platform is switched off.
+    /// The platform endpoint is disabled.
     pub fn endpoint_disabled() -> Self {
         Self::new(SnsErrorKind::EndpointDisabled, "Endpoint is disabled")
     }
@@ -188,7 +188,7 @@ impl SnsError {
         Self::invalid_because("Token", reason)
     }
 
-    /// No topic of this ARN, of actions on tags.
+    /// The topic does not exist, as reported by the tag actions.
     pub fn resource_does_not_exist() -> Self {
         Self::new(SnsErrorKind::ResourceNotFound, "Resource does not exist")
     }
@@ -222,12 +222,12 @@ impl SnsError {
         )
     }
 
-    /// The confirmation token is none of the topic's, or has expired.
+    /// The confirmation token does not belong to the topic, or has expired.
     pub fn invalid_token() -> Self {
         Self::invalid_parameter("Token")
     }
 
-    /// A policy keeps the caller from an action. `why` says which one.
+    /// A policy denies the action. `why` formats the reason.
     pub fn not_authorized(
         user: &str,
         action: &str,

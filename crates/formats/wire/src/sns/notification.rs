@@ -1,11 +1,11 @@
-//! What subscribers are sent: the JSON around a message, and the requests to confirm.
+//! The JSON documents that SNS sends to subscribers: notifications and confirmation requests.
 //!
-//! A message goes to many subscriptions, whose deliveries differ in nothing but the subscription's ARN in
-//! `UnsubscribeURL`. So [`Notification::envelope`] writes all else once, as what comes before that ARN and what comes
-//! after it, and [`Envelope::body`] puts the three together. SQS, HTTP and `email-json` are sent the same document.
-//! Its layout is AWS's to the blank: some receivers cut it apart by hand.
+//! The deliveries of one message differ only in the subscription ARN in `UnsubscribeURL`. [`Notification::envelope`]
+//! therefore encodes the bytes before and after that ARN once, and [`Envelope::body`] joins the three. SQS, HTTP and
+//! `email-json` receive the same document. Its layout matches AWS's, including whitespace, because some receivers parse
+//! it by hand.
 //!
-//! Signing is the caller's: `string_to_sign` gives what is signed.
+//! The caller does the signing. `string_to_sign` returns the input.
 
 use std::fmt::{self, Write as _};
 
@@ -16,33 +16,33 @@ use levada_types::calendar::date_of;
 
 use super::MessageAttributeMap;
 
-/// A signature of what is sent, and where the certificate is.
+/// A document's signature and the URL of its certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature<'a> {
     /// 1: SHA1withRSA. 2: SHA256withRSA.
     pub version: u8,
-    /// In base64.
+    /// The signature in base64.
     pub signature: &'a str,
-    /// Where the certificate is.
+    /// The URL of the signing certificate.
     pub signing_cert_url: &'a str,
 }
 
-/// A message of a topic.
+/// A message published to a topic.
 #[derive(Clone, Copy, Debug)]
 pub struct Notification<'a> {
     /// Its id.
     pub message_id: &'a str,
-    /// FIFO: its place.
+    /// The sequence number, for FIFO topics.
     pub sequence_number: Option<&'a str>,
     /// The topic.
     pub topic_arn: &'a str,
-    /// If it has one.
+    /// The subject, if any.
     pub subject: Option<&'a str>,
-    /// The text for the protocol.
+    /// The message text for the subscriber's protocol.
     pub message: &'a str,
     /// When it was published.
     pub time: Timestamp,
-    /// It comes from the topic's archive. Where the document says so is not documented.
+    /// Whether the message is replayed from the topic's archive. AWS does not document the position of this field.
     pub is_replayed: bool,
     /// Its attributes.
     pub attributes: &'a MessageAttributeMap,
@@ -51,14 +51,14 @@ pub struct Notification<'a> {
 /// A document without the subscription's ARN.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
-    /// What comes before the ARN.
+    /// The bytes before the ARN.
     pub prefix: Box<[u8]>,
-    /// What comes after it.
+    /// The bytes after the ARN.
     pub tail: Box<[u8]>,
 }
 
 impl Envelope {
-    /// The document for a subscription. Its ARN is one of ours, and so needs no escaping.
+    /// Builds the document for a subscription. Levada generated the ARN, so it needs no escaping.
     pub fn body(&self, subscription_arn: &str) -> Vec<u8> {
         let parts: [&[u8]; 3] = [&self.prefix, subscription_arn.as_bytes(), &self.tail];
         parts.concat()
@@ -66,7 +66,7 @@ impl Envelope {
 }
 
 impl Notification<'_> {
-    /// The same, with the mark of what is replayed or without it.
+    /// Returns the notification with `is_replayed` replaced.
     pub(super) fn with_mark(self, is_replayed: bool) -> Self {
         Self {
             is_replayed,
@@ -74,7 +74,7 @@ impl Notification<'_> {
         }
     }
 
-    /// What is signed, in both versions of signatures.
+    /// The string to sign, which is the same for both signature versions.
     pub fn string_to_sign(&self) -> String {
         let time = timestamp(self.time).to_string();
         let mut pairs = vec![("Message", self.message), ("MessageId", self.message_id)];
@@ -102,7 +102,7 @@ impl Notification<'_> {
         if let Some(signature) = signature {
             out.signature(signature);
         }
-        // The ARN stands within the text, so its end quote is part of the tail.
+        // The ARN is inside the string, so the closing quote belongs to the tail.
         out.text("UnsubscribeURL", &unsubscribe_url(base_url, ""));
         let mut prefix = out.0;
         prefix.pop();
@@ -120,27 +120,27 @@ pub fn unsubscribe_url(base_url: &str, subscription_arn: &str) -> String {
     format!("{base_url}/?Action=Unsubscribe&SubscriptionArn={subscription_arn}")
 }
 
-/// What an endpoint is asked to confirm.
+/// The event that a confirmation request is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfirmationKind {
-    /// That it was subscribed.
+    /// The endpoint was subscribed.
     Subscription,
-    /// That it was unsubscribed by whoever had the link; the token subscribes it again.
+    /// The endpoint was unsubscribed through the link. The token resubscribes it.
     Unsubscribe,
 }
 
-/// A request to an endpoint to confirm.
+/// A confirmation request to an endpoint.
 #[derive(Clone, Copy, Debug)]
 pub struct Confirmation<'a> {
-    /// Of what.
+    /// The event to confirm.
     pub kind: ConfirmationKind,
     /// Its id.
     pub message_id: &'a str,
-    /// What confirms, in `ConfirmSubscription`.
+    /// The token for `ConfirmSubscription`.
     pub token: &'a str,
     /// The topic.
     pub topic_arn: &'a str,
-    /// The subscription. Only what is said of an end names it.
+    /// The subscription's ARN. Only an unsubscribe confirmation mentions it.
     pub subscription_arn: &'a str,
     /// When it is sent.
     pub time: Timestamp,
@@ -176,7 +176,7 @@ impl Confirmation<'_> {
         )
     }
 
-    /// What is signed, in both versions of signatures.
+    /// The string to sign, which is the same for both signature versions.
     pub fn string_to_sign(&self, base_url: &str) -> String {
         lines(&[
             ("Message", &self.message()),
@@ -218,7 +218,7 @@ fn lines(pairs: &[(&str, &str)]) -> String {
     text
 }
 
-/// A JSON object in AWS's layout, under way.
+/// A builder for a JSON object in AWS's layout.
 struct Document(Vec<u8>);
 
 impl Document {
@@ -228,7 +228,7 @@ impl Document {
         Self(out)
     }
 
-    /// The name of a member.
+    /// Writes a member name.
     fn name(&mut self, name: &str) {
         let comma = if self.0.last() == Some(&b'{') {
             ""
@@ -239,7 +239,7 @@ impl Document {
             .extend_from_slice(format!("{comma}\n  \"{name}\" : ").as_bytes());
     }
 
-    /// A JSON text.
+    /// Writes a JSON string.
     fn string(&mut self, text: &str) {
         if !text.is_ascii() && (text.contains('\u{FFFE}') || text.contains('\u{FFFF}')) {
             // JSON allows these two characters, but a queue's message does not.
@@ -262,7 +262,7 @@ impl Document {
         }
     }
 
-    /// A text that needs no escaping.
+    /// Writes a member whose value needs no escaping.
     fn plain(&mut self, name: &str, value: impl fmt::Display) {
         self.name(name);
         self.0.extend_from_slice(format!("\"{value}\"").as_bytes());
@@ -366,7 +366,7 @@ mod tests {
 
     /// The example of AWS's documentation.
     #[test]
-    fn a_message_is_laid_out_as_documented() {
+    fn notification_layout_matches_aws_documentation() {
         let none = MessageAttributeMap::new();
         let envelope = notification(&none).envelope(BASE, Some(&SIGNATURE));
         assert_eq!(
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn any_text_comes_back() {
+    fn special_characters_round_trip_through_notification() {
         let message = "ö§a1\"_!?,. £$- \\ \u{8}\t\r\n 🦀 {\"a\":1}";
         let attributes =
             MessageAttributeMap::from([("a".to_owned(), MessageAttributeValue::string(message))]);
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_signed_of_a_message() {
+    fn string_to_sign_contains_the_documented_fields() {
         let none = MessageAttributeMap::new();
         assert_eq!(
             notification(&none).string_to_sign(),
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn confirmations_are_laid_out_as_documented() {
+    fn confirmation_layout_matches_aws_documentation() {
         let subscribed = confirmation(ConfirmationKind::Subscription);
         assert_eq!(
             text(subscribed.body(BASE, Some(&SIGNATURE))),
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn times() {
+    fn timestamps_are_formatted_as_iso_8601() {
         for (millis, expected) in [
             (0, "1970-01-01T00:00:00.000Z"),
             (951_782_400_001, "2000-02-29T00:00:00.001Z"),
@@ -523,7 +523,7 @@ mod tests {
             let time = timestamp(Timestamp::from_millis(millis));
             assert_eq!(time.to_string(), expected);
         }
-        // Far beyond, it is still a text.
+        // An out-of-range time is still formatted.
         assert!(timestamp(Timestamp::NEVER).to_string().ends_with('Z'));
     }
 }

@@ -1,8 +1,8 @@
-//! A published message as it is kept, and the document that is made of it where it arrives.
+//! The stored form of a published message, and its conversion to an SNS notification at delivery.
 //!
-//! What is kept is a [`StoredMessage`] of SQS, the same for all subscriptions: the text, the attributes, and what the
-//! document around them says besides. A copy that is to be the document has the subscription's ARN behind the bytes that
-//! it shares with the others, so that a message that goes to a thousand queues is written down once.
+//! All subscriptions share one [`StoredMessage`] with the text, the attributes and the other notification fields. For a
+//! subscription that receives the JSON notification, its ARN is appended to the shared bytes. A message for a thousand
+//! queues is therefore stored only once.
 
 use bytes::Bytes;
 use levada_types::Timestamp;
@@ -11,9 +11,9 @@ use prost::Message as _;
 use super::{Notification, Signature};
 use crate::message::{Md5, MessageAttributeMap, StoredMessage, StoredNotification};
 
-/// The key of [`StoredMessage::topic_position`]: its tag, and that eight bytes follow.
+/// The protobuf key of [`StoredMessage::topic_position`]: its tag and the 64-bit wire type.
 const POSITION_KEY: u8 = 11 << 3 | 1;
-/// [`StoredMessage::is_replayed`], set.
+/// The encoding of [`StoredMessage::is_replayed`] set to true.
 const REPLAYED: [u8; 2] = [12 << 3, 1];
 
 impl StoredNotification {
@@ -35,7 +35,7 @@ impl StoredNotification {
         }
     }
 
-    /// What is signed of the document, in both versions.
+    /// The string to sign, which is the same for both signature versions.
     pub fn string_to_sign(&self, message: &str) -> String {
         let none = MessageAttributeMap::new();
         self.notification(message, &none, None).string_to_sign()
@@ -53,8 +53,8 @@ impl StoredNotification {
 }
 
 impl StoredMessage {
-    /// What follows a published message's payload where it arrives as the document for a subscription. With `numbered` the
-    /// eight bytes of its position are to follow, the lowest first.
+    /// The payload suffix for a subscription that receives the JSON notification. If `numbered` is set, the caller must
+    /// append the topic position as eight little-endian bytes.
     pub fn document_suffix(subscription_arn: &str, numbered: bool) -> Bytes {
         let suffix = Self {
             subscription_arn: Bytes::copy_from_slice(subscription_arn.as_bytes()),
@@ -65,17 +65,16 @@ impl StoredMessage {
         suffix.into()
     }
 
-    /// What follows a published message's payload of an archive, from what followed it, or would have, at first. A message that
-    /// arrives as it is has no place for a mark.
+    /// Converts a payload suffix to the one for a replay from the archive. A raw message has no replay marker.
     pub fn replayed_suffix(suffix: &Bytes) -> Bytes {
         if suffix.is_empty() {
             return Bytes::new();
         }
-        // Before it, as bytes of a number may have to follow.
+        // The marker goes first, because the topic position may have to follow the suffix.
         [&REPLAYED, &suffix[..]].concat().into()
     }
 
-    /// The message as its receiver gets it: the document, if it is to be that, and otherwise what it is.
+    /// Converts the message to the form that its receiver gets: the JSON notification, or the unchanged raw message.
     pub fn into_delivered(self) -> Self {
         let Some(notification) = &self.notification else {
             return self;
@@ -103,7 +102,7 @@ impl StoredMessage {
     }
 }
 
-/// Text that was UTF-8 when it was stored; a checksum below us guards it since.
+/// The text was valid UTF-8 when it was stored, and the storage layer's checksum has protected it since.
 fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or("")
 }

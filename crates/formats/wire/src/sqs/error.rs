@@ -1,7 +1,7 @@
-//! What SQS answers when it refuses: every code, its status, and the wordings that several actions share.
+//! SQS errors: every code, its HTTP status, and the messages that several actions share.
 //!
-//! Codes and statuses are those of the public model. Wordings are AWS's as clients quote them; a
-//! comment marks those written from memory.
+//! Codes and statuses come from the public model. The messages are AWS's, as quoted by clients; a comment marks those
+//! written from memory.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ use crate::error::{AwsError, Fault};
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident, $shape:literal, $code:literal, $status:literal;)*) => {
-        /// A code of SQS.
+        /// An SQS error code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum SqsErrorKind {
             $($(#[$doc])* $kind,)*
@@ -48,13 +48,13 @@ kinds! {
     EmptyBatchRequest, "com.amazonaws.sqs#EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest", 400;
     /// An entry's id has bad characters, or is too long.
     InvalidBatchEntryId, "com.amazonaws.sqs#InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId", 400;
-    /// The message is not claimed now.
+    /// The message is not in flight.
     MessageNotInflight, "com.amazonaws.sqs#MessageNotInflight", "AWS.SimpleQueueService.MessageNotInflight", 400;
     /// The name was deleted within the last 60 s.
     QueueDeletedRecently, "com.amazonaws.sqs#QueueDeletedRecently", "AWS.SimpleQueueService.QueueDeletedRecently", 400;
     /// More than 10 entries.
     TooManyEntriesInBatchRequest, "com.amazonaws.sqs#TooManyEntriesInBatchRequest", "AWS.SimpleQueueService.TooManyEntriesInBatchRequest", 400;
-    /// The queue or the endpoint cannot do that.
+    /// The queue or the endpoint does not support the operation.
     UnsupportedOperation, "com.amazonaws.sqs#UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", 400;
     /// The queue was purged within the last 60 s.
     PurgeQueueInProgress, "com.amazonaws.sqs#PurgeQueueInProgress", "AWS.SimpleQueueService.PurgeQueueInProgress", 403;
@@ -62,17 +62,17 @@ kinds! {
     QueueDoesNotExist, "com.amazonaws.sqs#QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", 400;
     /// The name is taken by a queue with other attributes.
     QueueNameExists, "com.amazonaws.sqs#QueueNameExists", "QueueAlreadyExists", 400;
-    /// A bound of the service, such as the claims of a queue.
+    /// A service limit was reached, such as a queue's in-flight messages.
     OverLimit, "com.amazonaws.sqs#OverLimit", "OverLimit", 403;
     /// Too many requests.
     RequestThrottled, "com.amazonaws.sqs#RequestThrottled", "RequestThrottled", 403;
-    /// Not over TLS where a policy asks for it, or no signature.
+    /// The request is unsigned, or does not use TLS although a policy requires it.
     InvalidSecurity, "com.amazonaws.sqs#InvalidSecurity", "InvalidSecurity", 403;
-    /// The queue's URL is not one of this endpoint.
+    /// The queue URL does not belong to this endpoint.
     InvalidAddress, "com.amazonaws.sqs#InvalidAddress", "InvalidAddress", 404;
-    /// Not a receipt handle of ours, or of another queue.
+    /// The receipt handle is malformed, or belongs to another queue.
     ReceiptHandleIsInvalid, "com.amazonaws.sqs#ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 404;
-    /// No such resource, of a move task.
+    /// A resource of a move task does not exist.
     ResourceNotFound, "com.amazonaws.sqs#ResourceNotFoundException", "ResourceNotFoundException", 404;
     /// No attribute of that name.
     InvalidAttributeName, "com.amazonaws.sqs#InvalidAttributeName", "InvalidAttributeName", 400;
@@ -84,9 +84,9 @@ kinds! {
     InvalidMessageContents, "com.amazonaws.sqs#InvalidMessageContents", "InvalidMessageContents", 400;
     /// A parameter's value is out of its bounds.
     InvalidParameterValue, "com.amazon.coral.service#InvalidParameterValueException", "InvalidParameterValue", 400;
-    /// A parameter is not there.
+    /// A required parameter is missing.
     MissingParameter, "com.amazon.coral.service#MissingRequiredParameterException", "MissingParameter", 400;
-    /// A policy forbids it.
+    /// A policy denies the request.
     AccessDenied, "com.amazon.coral.service#AccessDeniedException", "AccessDenied", 403;
     /// KMS: not allowed.
     KmsAccessDenied, "com.amazonaws.sqs#KmsAccessDenied", "KMS.AccessDeniedException", 400;
@@ -104,18 +104,18 @@ kinds! {
     KmsThrottled, "com.amazonaws.sqs#KmsThrottled", "KMS.ThrottlingException", 400;
 }
 
-/// An answer of refusal: a code and its wording. All of them are the caller's fault.
+/// An SQS error response: a code and its message. All of these errors are sender faults.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {message}", kind.query_code())]
 pub struct SqsError {
     /// The code.
     pub kind: SqsErrorKind,
-    /// For people.
+    /// A human-readable message.
     pub message: Cow<'static, str>,
 }
 
 impl SqsError {
-    /// A code with its wording.
+    /// Creates an error with a message.
     pub fn new(kind: SqsErrorKind, message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             kind,
@@ -123,7 +123,7 @@ impl SqsError {
         }
     }
 
-    /// A parameter that must be there is not.
+    /// A required parameter is missing.
     pub fn missing_parameter(name: &str) -> Self {
         Self::new(
             SqsErrorKind::MissingParameter,
@@ -131,7 +131,7 @@ impl SqsError {
         )
     }
 
-    /// `InvalidParameterValue` with a wording of its own.
+    /// An `InvalidParameterValue` error with a custom message.
     pub fn invalid_parameter(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(SqsErrorKind::InvalidParameterValue, message)
     }
@@ -179,12 +179,12 @@ impl SqsError {
         Self::new(SqsErrorKind::ReceiptHandleIsInvalid, message)
     }
 
-    /// FIFO: the claim has ended, so the handle no longer deletes.
+    /// FIFO: the claim has expired, so the handle can no longer delete the message.
     pub fn receipt_handle_expired(handle: &str) -> Self {
         Self::invalid_value(handle, "ReceiptHandle", "The receipt handle has expired.")
     }
 
-    /// The message is visible again, or another has claimed it.
+    /// The message is visible again, or another consumer has claimed it.
     pub fn message_not_inflight(handle: &str) -> Self {
         Self::invalid_value(
             handle,
@@ -202,7 +202,7 @@ impl SqsError {
         )
     }
 
-    /// A standard queue holds as many claims as it may.
+    /// A standard queue has reached its limit of in-flight messages.
     pub fn over_limit_in_flight(queue: &str) -> Self {
         // From memory.
         Self::new(
@@ -211,7 +211,7 @@ impl SqsError {
         )
     }
 
-    /// A policy keeps the caller from an action. `why` says which one, of the action as SQS writes it: in lower case.
+    /// A policy denies the action. `why` formats the reason, given the action in lower case as SQS writes it.
     pub fn access_denied(
         principal: &str,
         action: &str,
@@ -242,20 +242,20 @@ impl SqsError {
         )
     }
 
-    /// No queue of the ARN in `parameter`, of a move task.
+    /// The queue in a move task's `parameter` does not exist.
     pub fn resource_not_found(parameter: &str) -> Self {
         let message =
             format!("The resource that you specified for the {parameter} parameter doesn't exist.");
         Self::new(SqsErrorKind::ResourceNotFound, message)
     }
 
-    /// An attribute's value is refused for a reason of its own.
+    /// An attribute's value is invalid for the given reason.
     pub fn invalid_attribute_value_because(name: &str, reason: &str) -> Self {
         let message = format!("Invalid value for the parameter {name}. Reason: {reason}");
         Self::new(SqsErrorKind::InvalidAttributeValue, message)
     }
 
-    /// The queue cannot do that.
+    /// The queue does not support the operation.
     pub fn unsupported_operation(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(SqsErrorKind::UnsupportedOperation, message)
     }

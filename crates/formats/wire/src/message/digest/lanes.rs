@@ -1,21 +1,22 @@
-//! MD5 of several texts side by side, each in a lane of the processor's vectors. Source: RFC 1321.
+//! Computes the MD5 of several inputs in parallel with SIMD, one input per vector element. Source: RFC 1321.
 //!
-//! Each step of MD5 waits for the one before, so one text leaves most of a core idle. Twelve take less time than three.
+//! Each MD5 step depends on the previous one, so a single input leaves most of a core idle. Twelve inputs in parallel
+//! take less time than three in sequence.
 
 use std::array::from_fn;
 
 use wide::u32x4;
 
-/// Three vectors, so that the core has other work while one waits for its last step.
+/// Three independent vectors keep the core busy while one of them waits for its previous step.
 const VECTORS: usize = 3;
-/// How many texts are digested at a time.
+/// The number of inputs that are hashed in parallel.
 pub(super) const LANES: usize = 4 * VECTORS;
 
-/// A block in all lanes takes nearly as long as so many alone.
+/// One SIMD block step takes about as long as this many scalar blocks.
 const COST: usize = 3;
 
 const BLOCK_BYTES: usize = 64;
-/// A text is followed by a one bit, zeros, and its length in so many bytes.
+/// The padding is a one bit, zeros, and the input length in this many bytes.
 const LENGTH_BYTES: usize = 8;
 
 const START: [u32; 4] = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
@@ -34,10 +35,10 @@ const SINES: [u32; 64] = [
 ];
 
 type Block = [u8; BLOCK_BYTES];
-/// One word of each text.
+/// One word of each input.
 type Words = [u32x4; VECTORS];
 
-/// A text as MD5 reads it: its whole blocks, then one or two with its end.
+/// A padded MD5 input: its complete blocks, followed by one or two blocks with the remainder and the padding.
 struct Padded<'a> {
     whole: &'a [Block],
     end: [Block; 2],
@@ -58,7 +59,7 @@ impl<'a> Padded<'a> {
         Self { whole, end, blocks }
     }
 
-    /// Behind its last block a lane goes on with any.
+    /// Returns block `n`. Past the end of the input, it returns an arbitrary block.
     fn block(&self, n: usize) -> &Block {
         match n.checked_sub(self.whole.len()) {
             None => &self.whole[n],
@@ -67,13 +68,13 @@ impl<'a> Padded<'a> {
     }
 }
 
-/// Whether these, which are [`LANES`] at most, take less time side by side than one after the other.
+/// Whether hashing these inputs in parallel is faster than in sequence. There must be at most [`SIMD_WIDTH`].
 pub(super) fn are_quicker(texts: &[&[u8]]) -> bool {
     let lengths = texts.iter().map(|text| text.len() + BLOCK_BYTES);
     lengths.clone().sum::<usize>() >= COST * lengths.max().unwrap_or(1)
 }
 
-/// The digest of each text. It takes as long as if all were as long as the longest.
+/// Returns the digest of each input. The longest input determines the running time.
 pub(super) fn digests(texts: [&[u8]; LANES]) -> [[u8; 16]; LANES] {
     let texts = texts.map(Padded::of);
     let mut state = START.map(|word| [u32x4::splat(word); VECTORS]);
@@ -90,7 +91,7 @@ pub(super) fn digests(texts: [&[u8]; LANES]) -> [[u8; 16]; LANES] {
     digests
 }
 
-/// Turns a block of each text into the blocks' first words, their second words, and so on.
+/// Transposes one block per input into vectors of first words, second words, and so on.
 fn words_of(blocks: [&Block; LANES]) -> [Words; 16] {
     let mut words = [[u32x4::ZERO; VECTORS]; 16];
     for (vector, blocks) in blocks.as_chunks::<4>().0.iter().enumerate() {
@@ -129,7 +130,8 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Sixteen steps from `first` on, which rotate by the four constants in turn. `pick` says which word a step reads.
+    /// Runs sixteen steps from `first`, cycling through the four rotation constants. `pick` selects the word that a
+    /// step reads.
     #[inline(always)]
     fn run<const A: u32, const D: u32, const C: u32, const B: u32>(
         &mut self,
@@ -160,9 +162,9 @@ mod tests {
     use super::*;
     use crate::message::Md5;
 
-    /// Lengths on both sides of each end of a block, where the padding changes, in every lane.
+    /// Tests lengths on both sides of each block boundary, where the padding changes, in every vector element.
     #[test]
-    fn every_lane_digests_every_length() {
+    fn simd_digest_matches_scalar_for_every_length_and_slot() {
         let bytes: Vec<u8> = (0..=u8::MAX).rev().collect();
         let lengths = 3 * BLOCK_BYTES + 2;
         for first in 0..lengths {
@@ -172,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn one_long_text_is_not_waited_for_in_all_lanes() {
+    fn simd_is_not_chosen_when_one_input_dominates() {
         let (long, short) = (&[0; 10_000][..], &[0; 10][..]);
         assert!(are_quicker(&[long; 3]) && are_quicker(&[short; 10]));
         assert!(!are_quicker(&[long, short, short, short]) && !are_quicker(&[long; 2]));

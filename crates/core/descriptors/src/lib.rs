@@ -12,30 +12,30 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-/// Data files that a node keeps open for reading. Each has up to 64 MiB.
+/// Maximum number of data files that a node keeps open for reading. Each holds up to 64 MiB.
 pub const CACHED_FILES_MAX: usize = 512;
 /// Descriptors that are not given to clients: for storage, peers, deliveries and health checks, each at its own limit.
 pub const RESERVE_MAX: usize = 3_072;
 /// Descriptors for the Raft log, the checkpoints, the listeners and the runtime.
 const FIXED_FILES: usize = 64;
-/// The files that one storage operation has open at the same time.
+/// Number of files that one storage operation has open at the same time.
 const OPERATION_FILES: usize = 4;
 /// How long storage waits for descriptors. After that, the operation fails, and the restart releases them.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The shares of a limit on open files.
+/// How the limit on open files is divided among its uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// The limit of the process.
+    /// The process's limit on open files.
     pub limit: usize,
-    /// Connections of clients.
+    /// Maximum number of client connections.
     pub clients: usize,
-    /// Connections above that limit, which serve only health checks.
+    /// Additional connections above the client limit, which serve only health checks.
     pub health_checks: usize,
-    /// Connections to the peer port.
+    /// Maximum number of connections to the peer port.
     pub peers: usize,
-    /// Data files that stay open for reading.
+    /// Maximum number of data files that stay open for reading.
     pub cached_files: usize,
 }
 
@@ -57,7 +57,7 @@ impl Budget {
         }
     }
 
-    /// The lowest descriptor that a socket must not have.
+    /// Descriptor numbers at or above this value are reserved for storage.
     fn socket_ceiling(self) -> usize {
         self.limit - (self.cached_files + FIXED_FILES).min(self.limit / 6)
     }
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_at_their_limits_stay_below_the_ceiling() {
+    fn sockets_at_their_limits_leave_storage_descriptors_free() {
         for limit in (512..70_000).chain([usize::MAX]) {
             let budget = Budget::of(limit);
             // The listeners have fixed limits as well.
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_very_low_limit_admits_a_client() {
+    fn very_low_limit_still_allows_clients() {
         for limit in 32..512 {
             let budget = Budget::of(limit);
             assert!(budget.clients >= 4, "{budget:?}");

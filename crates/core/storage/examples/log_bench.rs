@@ -1,7 +1,7 @@
 //! Measures the log on this machine's disk: `cargo run --release -p levada-storage --example log_bench [DIR]`.
 //!
-//! One writer that waits for each append gives the latency; sixteen partitions that append without waiting
-//! give the throughput. Bare writes with fdatasync stand beside them.
+//! One writer that waits for each append measures latency. Sixteen partitions with pipelined appends measure
+//! throughput. Plain writes with fdatasync serve as the baseline.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -122,7 +122,7 @@ fn one_writer(log: &LogStore, first: u64) -> io::Result<Vec<Duration>> {
     Ok(times)
 }
 
-/// Appends entries, of which up to [`IN_FLIGHT`] are not written yet, and waits for the last.
+/// Appends entries with up to [`IN_FLIGHT`] in flight, and waits for the last one.
 fn one_partition(log: &LogStore, partition: PartitionId, entries: u64, payloads: &[Bytes]) {
     let (give, take) = channel();
     for _ in 0..IN_FLIGHT {
@@ -148,7 +148,7 @@ fn one_partition(log: &LogStore, partition: PartitionId, entries: u64, payloads:
 
 fn throughput(log: &LogStore) -> io::Result<()> {
     let entries = 20_000_u64;
-    // All different, or the figures would flatter a log that compresses.
+    // The payloads are distinct, so that compression cannot inflate the results.
     let payloads: Vec<Bytes> = (0..4_096).map(payload).collect();
     let begun = Instant::now();
     let syncs = log.stats().syncs.load(std::sync::atomic::Ordering::Relaxed);

@@ -1,13 +1,13 @@
-//! Moves the content of a damaged data directory into a subdirectory of it. The directory itself can't be renamed if it
-//! is a mount point, and this user may not be allowed to write beside it.
+//! Moves the contents of a damaged data directory into a subdirectory. The directory itself cannot be renamed if it is
+//! a mount point, and its parent may not be writable.
 //!
 //! ```text
-//! set-aside/    while the content is being moved
-//! damaged-N/    when all of it was moved
+//! set-aside/    while the contents are being moved
+//! damaged-N/    after the move has finished
 //! ```
 //!
-//! The file with the node's identity is moved first, and from then on the directory belongs to no node. If the rest is
-//! interrupted, the next start continues it: see `identity`, the only caller.
+//! The node's identity file is moved first, after which the directory belongs to no node. If the move is interrupted,
+//! the next start resumes it. Used only by `identity`.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -18,16 +18,16 @@ use crate::private;
 
 const UNDER_WAY: &str = "set-aside";
 const DONE: &str = "damaged-";
-/// Subdirectories `damaged-N` that there may be; an operator deletes them.
+/// Maximum number of `damaged-N` subdirectories. The operator must delete them.
 const KEPT_MAX: u32 = 100;
 
-/// Whether an entry of a data directory is one of these subdirectories.
+/// Whether an entry of a data directory is `set-aside` or `damaged-N`.
 pub(crate) fn is_aside(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name == UNDER_WAY || name.starts_with(DONE)
 }
 
-/// Begins the move with `first`, the file that names the directory's node.
+/// Starts the move with `first`, the node's identity file.
 pub(crate) fn begin(dir: &Path, first: &str) -> io::Result<()> {
     free_name(dir)?;
     private::create_dir_within(dir, UNDER_WAY)?;
@@ -37,7 +37,7 @@ pub(crate) fn begin(dir: &Path, first: &str) -> io::Result<()> {
     sync_dir(dir)
 }
 
-/// Whether a move was begun and has not ended.
+/// Whether a move was started and has not finished.
 pub(crate) fn is_begun(dir: &Path, first: &str) -> io::Result<bool> {
     dir.join(UNDER_WAY).join(first).try_exists()
 }
@@ -56,7 +56,7 @@ pub(crate) fn move_all(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result
     sync_dir(dir)
 }
 
-/// Ends the move. Returns the subdirectory that holds the content.
+/// Finishes the move. Returns the subdirectory that holds the contents.
 pub(crate) fn end(dir: &Path) -> io::Result<PathBuf> {
     let done = free_name(dir)?;
     std::fs::rename(dir.join(UNDER_WAY), &done)?;
@@ -64,10 +64,9 @@ pub(crate) fn end(dir: &Path) -> io::Result<PathBuf> {
     Ok(done)
 }
 
-/// An entry of the directory may be a mount point itself. It stays where it is, and its content is moved into a
-/// subdirectory of it.
+/// Handles an entry that is itself a mount point: it stays, and its contents are moved into a subdirectory of it.
 fn set_mounted_aside(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<()> {
-    // A file that is mounted there was not made by the node.
+    // A mounted file was not created by the node.
     if !dir.is_dir() || names(dir, stays)?.is_empty() && !dir.join(UNDER_WAY).try_exists()? {
         return Ok(());
     }

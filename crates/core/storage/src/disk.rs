@@ -1,7 +1,7 @@
 //! The file operations that the log and the blocks need, behind one small trait.
 //!
-//! Production uses [`RealDisk`]. Tests put the `fault` module's disk below both stores. Offsets are always given, so a
-//! file has no position and can be shared by readers and the writer.
+//! Production uses [`RealDisk`], and tests substitute the `fault` module's disk. All I/O is positional, so readers and
+//! the writer can share a file.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -11,29 +11,30 @@ use std::sync::Arc;
 
 /// An open file.
 pub trait DiskFile: Send + Sync {
-    /// Fills `buf` from `offset` and returns how many bytes there were: fewer only at the end of the file.
+    /// Fills `buf` from `offset`. Returns the number of bytes read, which is smaller only at the end of the file.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
     /// Writes all of `bytes` at `offset`. They are not durable before [`DiskFile::sync`].
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
-    /// Cuts the file to `len` bytes, or extends it with zeros.
+    /// Truncates the file to `len` bytes, or extends it with zeros.
     fn truncate(&self, len: u64) -> io::Result<()>;
-    /// Reserves room for `len` bytes from `offset`, and makes the file that long, where the file system can.
+    /// Preallocates `len` bytes from `offset` and extends the file, if the file system supports that.
     fn allocate(&self, offset: u64, len: u64) -> io::Result<()>;
     /// The file's length in bytes.
     fn size(&self) -> io::Result<u64>;
     /// Makes everything written so far durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
-    /// Advises the system to drop what is synced of the file from its page cache.
+    /// Advises the kernel to evict the file's synced pages from the page cache.
     fn uncache(&self) {}
 }
 
 /// A file system.
 pub trait Disk: Send + Sync {
-    /// Opens a file to read and write, and makes it if there is none.
+    /// Opens a file for reading and writing, creating it if necessary.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
-    /// Opens a file that exists, to read and, if `writable`, to write.
+    /// Opens an existing file for reading and, if `writable`, for writing.
     fn open(&self, path: &Path, writable: bool) -> io::Result<Arc<dyn DiskFile>>;
-    /// Opens a file that exists to write whole pages past the page cache. An error if its file system cannot do that.
+    /// Opens an existing file for direct I/O, which writes whole pages and bypasses the page cache. Fails if the file
+    /// system does not support it.
     fn open_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
     /// Removes a file.
     fn delete(&self, path: &Path) -> io::Result<()>;
@@ -43,7 +44,7 @@ pub trait Disk: Send + Sync {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 }
 
-/// The disk of the machine.
+/// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealDisk;
 
@@ -117,13 +118,13 @@ impl DiskFile for RealFile {
     #[cfg(target_os = "linux")]
     fn allocate(&self, offset: u64, len: u64) -> io::Result<()> {
         match rustix::fs::fallocate(&self.0, rustix::fs::FallocateFlags::empty(), offset, len) {
-            // A file system that can't reserve grows the file as it is written.
+            // Without preallocation, the file grows as it is written.
             Ok(()) | Err(rustix::io::Errno::OPNOTSUPP) => Ok(()),
             Err(e) => Err(e.into()),
         }
     }
 
-    /// macOS reserves room behind what is reserved already, not from an offset: there, too, the file grows as it is written.
+    /// macOS cannot preallocate from a given offset, so the file grows as it is written.
     #[cfg(not(target_os = "linux"))]
     fn allocate(&self, _offset: u64, _len: u64) -> io::Result<()> {
         Ok(())
@@ -139,17 +140,17 @@ impl DiskFile for RealFile {
 
     #[cfg(target_os = "linux")]
     fn uncache(&self) {
-        // Advice that is refused costs memory and nothing else.
+        // A failure only wastes page cache.
         let _refused = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }
 }
 
-/// Makes the names in a directory durable.
+/// Makes the entries of a directory durable.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Removes a directory and what is in it, if it is there.
+/// Removes a directory and its contents, if it exists.
 pub fn remove_dir(dir: &Path) -> io::Result<()> {
     match std::fs::remove_dir_all(dir) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
@@ -174,7 +175,7 @@ pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     }
 }
 
-/// Bytes of all files in a directory.
+/// The total size of the files in a directory, recursively.
 pub fn dir_bytes(dir: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(dir)? {

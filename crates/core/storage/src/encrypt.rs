@@ -1,8 +1,8 @@
-//! Encrypts what a data directory holds in clear.
+//! Encrypts the existing plaintext data of a data directory.
 //!
-//! All of it is written anew beside the old, so that a start which is cut off goes on with the old until `node.json` names the key, and
-//! with the new from then on: see `identity`, the only caller. Old files are deleted, not overwritten; what the disk keeps of deleted
-//! files is for the disk's own encryption.
+//! Encrypted copies are written next to the originals. After an interruption, the next start uses the originals unless
+//! `node.json` already contains the key, in which case it uses the copies. Used only by `identity`. Old files are
+//! deleted, not overwritten, so only disk encryption protects their remains.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,17 +19,17 @@ use crate::{
     BlockError, BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore, Space, private,
 };
 
-/// The subdirectory in which the encrypted parts are made.
+/// The subdirectory in which the encrypted copies are built.
 pub(crate) const WORK_DIR: &str = "encrypting";
-/// Bytes of log entries that are read at once.
+/// Bytes of log entries per read.
 const READ_BYTES: usize = 1 << 20;
 /// Bytes of blocks that may wait in memory before they are written.
 const UNWRITTEN_BYTES_MAX: usize = 64 << 20;
-/// How often it is said how far it has come.
+/// Interval between progress log messages.
 const SAY_EVERY: Duration = Duration::from_secs(10);
 const MIB: u64 = 1 << 20;
 
-/// Makes encrypted copies of the parts of a directory: its log, its blocks, its checkpoints.
+/// Creates encrypted copies of a directory's log, blocks and checkpoints.
 ///
 /// Calls `progress` with the percentage of blocks copied. They make up most of a large directory.
 pub(crate) fn copy(
@@ -67,7 +67,7 @@ pub(crate) fn copy(
     sync_dir(&work)
 }
 
-/// Puts the encrypted copies in the place of what was copied, if there are any. May be interrupted and called again.
+/// Replaces the originals with their encrypted copies, if there are any. Can be called again after an interruption.
 pub(crate) fn put_in_place(dir: &Path, parts: &[PathBuf; 3]) -> io::Result<()> {
     let work = dir.join(WORK_DIR);
     if !work.try_exists()? {
@@ -86,7 +86,7 @@ pub(crate) fn put_in_place(dir: &Path, parts: &[PathBuf; 3]) -> io::Result<()> {
     Ok(())
 }
 
-/// Deletes copies that nothing refers to.
+/// Deletes the work directory and any unused copies in it.
 pub(crate) fn clear(dir: &Path) -> io::Result<()> {
     remove_dir(&dir.join(WORK_DIR))
 }
@@ -126,7 +126,7 @@ fn copy_log(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
             new.append(partition, entries, done());
         }
     }
-    // It writes and syncs what is queued before it closes.
+    // Dropping the log writes and syncs everything that is queued.
     drop(new);
     failures.try_recv().map_or(Ok(()), Err)
 }
@@ -156,7 +156,7 @@ fn copy_blocks(
     for (done, id) in ids.iter().enumerate() {
         match old.read_block(*id) {
             Ok(records) => new.put(*id, records.to_vec()),
-            // A peer has it, or nobody: reading it later says so.
+            // A later read finds the block missing, and fetches it from a peer if one has it.
             Err(error @ BlockError::Corrupt { .. }) => {
                 tracing::warn!(%error, "skipping a damaged block while encrypting the data directory")
             }

@@ -1,16 +1,16 @@
-//! What happens when the disk can't be trusted any more.
+//! The handling of fatal disk errors.
 //!
-//! After a failed write or fsync the kernel may have dropped the pages, so neither retrying nor reading
-//! back tells what is on the disk (the lesson of "fsyncgate"). The only safe answer is to end the process
-//! and to recover from what the disk gives back. Log and blocks call this hook; tests replace it.
+//! After a failed write or fsync the kernel may have dropped the dirty pages, so neither a retry nor reading back shows
+//! what is on disk (the lesson of "fsyncgate"). The only safe action is to abort the process and recover from the disk.
+//! The log and the block store call this hook; tests replace it.
 
 use std::sync::Arc;
 
-/// Called once, with a sentence, when a write or a sync has failed. The default doesn't return; one that
-/// does leaves a store that answers every later request with an error.
+/// Called once, with a description, when a write or a sync fails. The default does not return. If a hook does return,
+/// the store fails every later request.
 pub type FatalHook = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// The hook of production: writes the sentence to the log and aborts.
+/// The production hook: logs the reason and aborts.
 pub fn abort_process() -> FatalHook {
     Arc::new(|reason| {
         tracing::error!(reason, "fatal disk error; aborting the process");

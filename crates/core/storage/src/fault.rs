@@ -1,11 +1,11 @@
-//! A disk that fails, for tests: power cuts that lose or tear what was not synced, full disks, failed syncs,
-//! short reads, flipped bits.
+//! A fault-injecting disk for tests: power cuts that lose or tear unsynced writes, full disks, failed syncs, short
+//! reads and flipped bits.
 //!
-//! Files are real ones, so that code which lists directories sees them. Every change is carried out at
-//! once, and kept in a journal with the bytes that it replaced, until the file is synced. After a power cut
-//! every call fails. [`FaultDisk::restore`] then undoes the changes that were not synced, and redoes those that
-//! reached the disk, which the seed decides: none, some whole and one torn, or every sector as it was at any
-//! time since the sync. Names (files made, renamed, deleted) are durable at once.
+//! The files are real, so that code that lists directories sees them. Every change is applied immediately, and is
+//! journaled with the bytes that it replaced until the file is synced. After a power cut, every call fails.
+//! [`FaultDisk::restore`] then undoes the unsynced changes and redoes some of them, depending on the seed: none; a
+//! prefix plus one torn write; or each sector as of any time since the sync. Creating, renaming and deleting files is
+//! durable immediately.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::disk::{Disk, DiskFile, RealDisk};
 
-/// Bytes that reach the disk together or not at all.
+/// The unit of atomic writes.
 const SECTOR_BYTES: u64 = 512;
 
 /// A fault that can be injected.
@@ -23,20 +23,20 @@ const SECTOR_BYTES: u64 = 512;
 pub enum Fault {
     /// The power fails during a change or a sync, which may have taken effect or not.
     PowerCut,
-    /// A sync fails. What it should have made durable may be gone after the next power cut.
+    /// A sync fails. The unsynced data may be lost in the next power cut.
     SyncError,
-    /// A write finds the disk full. Nothing of it is written.
+    /// A write fails because the disk is full. Nothing is written.
     DiskFull,
     /// A read stops half way, as if the file ended there.
     ShortRead,
-    /// A read gives back one bit that is not what was written.
+    /// A read returns data with one bit flipped.
     FlippedRead,
     /// A read fails.
     ReadError,
 }
 
 impl Fault {
-    /// Whether the fault can happen at such a call.
+    /// Whether the fault can occur in this kind of call.
     fn concerns(self, call: Call) -> bool {
         match self {
             Self::PowerCut => call != Call::Read,
@@ -60,7 +60,7 @@ enum Power {
     On,
     /// Every call fails.
     Off,
-    /// Every change is ignored: the program is gone, only its destructors still run.
+    /// Every change is ignored: the simulated process has died, and only its destructors still run.
     Gone,
 }
 
@@ -75,7 +75,7 @@ struct Change {
 }
 
 impl Change {
-    /// The pieces of the change, and the sector of the file that each is in.
+    /// Splits the change into byte ranges, each with the number of its sector.
     fn sectors(&self) -> impl Iterator<Item = (Range<usize>, u64)> {
         let (begin, end) = (self.offset, self.offset + self.new.len() as u64);
         (begin / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).map(move |sector| {
@@ -102,7 +102,7 @@ struct Tracked {
     unsynced: Vec<Change>,
 }
 
-/// The disk. Shared by `Arc`; one store at a time may use it.
+/// A fault-injecting disk. Shared by `Arc`; only one store may use it at a time.
 pub struct FaultDisk {
     state: Arc<Mutex<State>>,
 }
@@ -122,7 +122,7 @@ fn power_is_off() -> io::Error {
 }
 
 impl FaultDisk {
-    /// A disk without faults, whose later choices depend on `seed` alone.
+    /// Creates a disk with no fault armed. Its random choices depend only on `seed`.
     pub fn new(seed: u64) -> Arc<Self> {
         let state = State {
             power: Power::On,
@@ -139,17 +139,17 @@ impl FaultDisk {
         })
     }
 
-    /// Makes a fault happen once: of the calls at which it can happen, `calls` pass before it.
+    /// Injects a fault once, after `calls` eligible calls have succeeded.
     pub fn arm(&self, fault: Fault, calls: u64) {
         lock(&self.state).armed = Some((fault, calls));
     }
 
-    /// Removes the armed fault. True if it had not happened.
+    /// Removes the armed fault. Returns true if it had not been injected yet.
     pub fn disarm(&self) -> bool {
         lock(&self.state).armed.take().is_some()
     }
 
-    /// How many faults have happened.
+    /// The number of faults injected so far.
     pub fn struck(&self) -> u64 {
         lock(&self.state).struck
     }
@@ -166,39 +166,39 @@ impl FaultDisk {
         lock(&self.state).power == Power::On
     }
 
-    /// From now on ignores every change and reports success, so that the destructors of a store that has lost its
-    /// disk don't fail. Call it before the store is dropped, and before [`Self::restore`].
+    /// Ignores all further changes and reports success, so that a store's destructors do not fail after a power cut.
+    /// Call it before dropping the store, and before [`Self::restore`].
     pub fn forget(&self) {
         lock(&self.state).power = Power::Gone;
     }
 
-    /// Goes on with all changes kept, synced or not, as after a kill of the process alone.
+    /// Restores power and retains all changes, synced or not, as if only the process had been killed.
     pub fn resume(&self) {
         let mut state = lock(&self.state);
         state.armed = None;
         state.power = Power::On;
     }
 
-    /// Forgets every file that it tracks. To be called after their directory was renamed or emptied.
+    /// Stops tracking all files. Must be called after their directory was renamed or emptied.
     pub fn let_go(&self) {
         let mut state = lock(&self.state);
         state.files.clear();
         state.paths.clear();
     }
 
-    /// From now on every sync reports success and makes nothing durable: as with a disk that lies, or a program
-    /// that forgot to sync.
+    /// Makes every sync report success without making anything durable, like a disk that lies or a program that omits
+    /// the sync.
     pub fn ignore_syncs(&self) {
         lock(&self.state).ignores_syncs = true;
     }
 
-    /// Syncs work again. The next one also makes durable what the ignored ones did not.
+    /// Makes syncs work again. The next one also covers the writes of the ignored ones.
     pub fn heed_syncs(&self) {
         lock(&self.state).ignores_syncs = false;
     }
 
-    /// Puts the power back on. The seed decides which unsynced changes are kept, lost or torn; if syncs are ignored,
-    /// all of them are lost.
+    /// Restores power. The seed decides which unsynced changes survive, are lost or are torn. If syncs are ignored, all
+    /// of them are lost.
     pub fn restore(&self) -> io::Result<()> {
         let mut state = lock(&self.state);
         let tracked = std::mem::take(&mut state.files);
@@ -218,8 +218,8 @@ impl FaultDisk {
     }
 }
 
-/// The seeds of a test: `LEVADA_FAULT_SEEDS=1424` repeats one, `LEVADA_FAULT_SEEDS=1000..2000` runs many,
-/// otherwise those below `usual`.
+/// The seeds for a test: `LEVADA_FAULT_SEEDS=1424` repeats one, and `LEVADA_FAULT_SEEDS=1000..2000` runs a range. The
+/// default is `0..default_count`.
 pub fn seeds(usual: u64) -> Range<u64> {
     let wanted = std::env::var("LEVADA_FAULT_SEEDS").unwrap_or_default();
     let (from, to) = wanted.split_once("..").unwrap_or((&wanted, ""));
@@ -262,7 +262,7 @@ impl State {
         }
     }
 
-    /// Some changes whole, the next one torn, the others lost.
+    /// Redoes a random prefix of the changes, tears the next one, and loses the rest.
     fn replay_in_order(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
         let whole = self.below(changes.len() as u64 + 1) as usize;
         for change in &changes[..whole] {
@@ -277,7 +277,7 @@ impl State {
         file.write_at(&torn.new[..kept as usize], torn.offset)
     }
 
-    /// Each sector, and the length, as it was after one of the changes or before all of them.
+    /// Restores each sector, and the file length, to an independently chosen version.
     fn replay_sectors(&mut self, file: &dyn DiskFile, changes: &[Change]) -> io::Result<()> {
         let versions = changes.len() as u64 + 1;
         let len = match self.below(versions) {
@@ -390,7 +390,7 @@ impl Disk for FaultDisk {
 }
 
 impl FaultFile {
-    /// Makes a change and adds it to the journal, unless a fault prevents it.
+    /// Applies a change and adds it to the journal, unless a fault prevents it.
     fn change(&self, call: Call, offset: u64, new: Vec<u8>, new_len: u64) -> io::Result<()> {
         let mut state = lock(&self.state);
         match state.power {
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_synced_survives_and_the_rest_may() {
+    fn power_cut_preserves_synced_data_and_may_tear_the_rest() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let mut outcomes = std::collections::BTreeSet::new();
@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_come_when_they_are_armed() {
+    fn armed_faults_are_injected_once() {
         let dir = tempfile::tempdir().unwrap();
         let disk = FaultDisk::new(1);
         let file = disk.create(&dir.path().join("file")).unwrap();

@@ -1,9 +1,8 @@
 //! The data directory: the identity of its node, and a lock against a second process.
 //!
-//! A node id is made together with its directory, so a node whose directory is lost comes back as a
-//! newcomer and can never vote as the node that it was. `node.json` is written whole or not at all; the
-//! lock is the file `LOCK`, held by the operating system for as long as [`DataDir`] lives, so a crash
-//! leaves nothing to clean up.
+//! A node ID is generated together with its directory, so a node that loses its directory returns as a new node and can
+//! never vote under its old ID. `node.json` is written atomically. The lock is an OS lock on the file `LOCK`, held for
+//! the lifetime of [`DataDir`], so a crash leaves nothing to clean up.
 
 use std::ffi::OsStr;
 use std::fs::{File, TryLockError};
@@ -19,9 +18,10 @@ use crate::master::{MasterKeyError, MasterKeys, WrappedKey};
 use crate::seal::Seal;
 use crate::{aside, encrypt, private};
 
-/// The format that this version writes. A newer one is refused.
+/// The format version that this release writes. A newer one is rejected.
 pub const FORMAT_VERSION: u32 = 1;
-/// Added to the format of a directory that is encrypted. Versions that cannot read such take it for a newer format, and refuse it.
+/// A flag in the format version of an encrypted directory. Releases without encryption see a newer format, and reject
+/// it.
 const ENCRYPTED: u32 = 1 << 16;
 
 const NODE_FILE: &str = "node.json";
@@ -29,8 +29,8 @@ pub(crate) const LOCK_FILE: &str = "LOCK";
 const LOG_DIR: &str = "log";
 const BLOCKS_DIR: &str = "blocks";
 const CHECKPOINTS_DIR: &str = "checkpoints";
-/// Holds the key with which the node signs messages of topics. The server makes it; here it is only deleted or set
-/// aside with the rest.
+/// Holds the node's key for signing SNS messages. The server creates it; this module only deletes it or sets it aside
+/// with the rest.
 const SIGNING_DIR: &str = "sns";
 
 /// Entries of a data directory that other users must not read.
@@ -44,17 +44,17 @@ const PRIVATE: [&str; 7] = [
     TLS_DIR,
 ];
 
-/// Why a data directory can't be used. Each sentence says what to do.
+/// Why a data directory cannot be used. Each message says what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// The operating system refused.
+    /// The operating system reported an error.
     #[error(
         "data directory {path}: {source}; check that it is a directory and is writable by this user"
     )]
     Io {
-        /// The file or directory that was touched.
+        /// The affected file or directory.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
     /// Another process holds the lock.
@@ -65,7 +65,7 @@ pub enum DataDirError {
         /// The directory.
         path: PathBuf,
     },
-    /// There are files, but not ours.
+    /// The directory is not empty, and is not a Levada data directory.
     #[error(
         "{path} is not a Levada data directory: it is not empty and contains no node.json; specify an empty directory, or restore node.json if it was lost"
     )]
@@ -73,7 +73,7 @@ pub enum DataDirError {
         /// The directory.
         path: PathBuf,
     },
-    /// `node.json` can't be read.
+    /// `node.json` is invalid.
     #[error(
         "{path} is damaged ({reason}); restore it from a backup, or move the data directory aside and restart with an empty one to join as a new node"
     )]
@@ -83,14 +83,14 @@ pub enum DataDirError {
         /// What is wrong with it.
         reason: String,
     },
-    /// A newer version of the program wrote it.
+    /// A newer release wrote the directory.
     #[error(
         "{path} has format version {found}, but this release supports up to {FORMAT_VERSION}; run the Levada release that wrote it, or a newer one"
     )]
     TooNew {
         /// The file.
         path: PathBuf,
-        /// The version that it names.
+        /// The format version in the file.
         found: u32,
     },
     /// The directory is encrypted, and cannot be opened.
@@ -110,12 +110,12 @@ pub enum DataDirError {
         path: PathBuf,
         /// The cluster that it belongs to.
         found: u64,
-        /// The cluster that was to be set.
+        /// The requested cluster ID.
         wanted: u64,
     },
 }
 
-/// What `node.json` holds.
+/// The contents of `node.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFile {
     /// [`FORMAT_VERSION`] of the program that wrote it, and whether the directory is encrypted.
@@ -124,15 +124,15 @@ pub struct NodeFile {
     pub node_id: u64,
     /// The cluster that the node has joined.
     pub cluster_id: Option<u64>,
-    /// The members that the node last knew, in a form that only the cluster layer reads.
+    /// The last known members, in a format that only the cluster layer reads.
     #[serde(default)]
     pub members: String,
-    /// The key with which log, blocks and checkpoints are encrypted, if they are.
+    /// The wrapped data key for the log, blocks and checkpoints, if they are encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<WrappedKey>,
 }
 
-/// Enough of `node.json` to tell whether the rest can be read.
+/// Just the version of `node.json`, to check whether the rest can be parsed.
 #[derive(Deserialize)]
 struct VersionOnly {
     format_version: u32,
@@ -149,7 +149,7 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Locks the directory. If it is absent or empty, makes it with a new node id.
+    /// Locks the directory. If it is missing or empty, initializes it with a new node ID.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let io = |at: &Path| {
             let path = at.to_owned();
@@ -178,8 +178,8 @@ impl DataDir {
         })
     }
 
-    /// Opens the key of an encrypted directory. Where master keys are given and the directory is not encrypted yet, it is now: that
-    /// takes as long as writing all of it. To be called before any store is opened.
+    /// Unwraps the data key of an encrypted directory. If master keys are given and the directory is not yet encrypted,
+    /// encrypts it, which rewrites all of its data. Must be called before any store is opened.
     pub fn unlock(&mut self, keys: Option<&MasterKeys>) -> Result<(), DataDirError> {
         self.unlock_with_progress(keys, &|_| {})
     }
@@ -230,13 +230,13 @@ impl DataDir {
         Ok(())
     }
 
-    /// What log, blocks and checkpoints are encrypted with, if they are.
+    /// The cipher for the log, blocks and checkpoints, if they are encrypted.
     pub fn seal(&self) -> Option<&Arc<Seal>> {
         self.seal.as_ref()
     }
 
-    /// Reads `node.json` of a directory without changing or locking anything, even while a node uses it.
-    /// `None` if there is no such directory, or an empty one.
+    /// Reads a directory's `node.json` without changing or locking anything, even while a node uses it. Returns `None`
+    /// if the directory is missing or empty.
     pub fn peek(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
         let begun = aside::is_begun(path, NODE_FILE).map_err(|source| DataDirError::Io {
             path: path.to_owned(),
@@ -277,7 +277,7 @@ impl DataDir {
         NodeId(self.node.node_id)
     }
 
-    /// What `node.json` holds.
+    /// The contents of `node.json`.
     pub fn node(&self) -> &NodeFile {
         &self.node
     }
@@ -302,8 +302,8 @@ impl DataDir {
         Ok(())
     }
 
-    /// Moves everything that the node kept into a subdirectory, and returns its path. From then on the directory
-    /// belongs to a new node. If this is interrupted, the next start continues it.
+    /// Moves all of the node's data into a subdirectory, and returns its path. The directory then belongs to a new
+    /// node. If this is interrupted, the next start resumes it.
     pub fn set_aside(self) -> Result<PathBuf, DataDirError> {
         aside::begin(&self.path, NODE_FILE).map_err(|source| DataDirError::Io {
             path: self.path.clone(),
@@ -326,8 +326,8 @@ impl DataDir {
         Ok(())
     }
 
-    /// Deletes everything that the node kept and releases the directory, which is then as good as new. `node.json` is
-    /// deleted last: if this is interrupted, the directory still belongs to the node.
+    /// Deletes all of the node's data and releases the directory for reuse. `node.json` is deleted last, so after an
+    /// interruption the directory still belongs to the node.
     pub fn empty(self) -> Result<(), DataDirError> {
         let failed = |source| DataDirError::Io {
             path: self.path.clone(),
@@ -343,22 +343,22 @@ impl DataDir {
         sync_dir(&self.path).map_err(failed)
     }
 
-    /// The directory itself.
+    /// The path of the data directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the log lives.
+    /// The path of the log's directory.
     pub fn log_path(&self) -> PathBuf {
         self.path.join(LOG_DIR)
     }
 
-    /// Where the blocks live.
+    /// The path of the block store's directory.
     pub fn blocks_path(&self) -> PathBuf {
         self.path.join(BLOCKS_DIR)
     }
 
-    /// Where the checkpoints live.
+    /// The path of the checkpoints' directory.
     pub fn checkpoints_path(&self) -> PathBuf {
         self.path.join(CHECKPOINTS_DIR)
     }
@@ -385,13 +385,13 @@ fn take_lock(path: &Path) -> Result<File, DataDirError> {
     }
 }
 
-/// Holds the self-signed certificate of a node that serves over TLS. It may be made before the node has an identity.
+/// Holds the self-signed certificate of a node that serves TLS. It may be created before the node has an identity.
 const TLS_DIR: &str = "tls";
 
-/// Keys of people, which outlast the node: the cluster's first key, and the token for operators.
+/// Operator credentials, which outlive the node: the cluster's root key and the operator token.
 const KEY_FILES: [&str; 2] = ["root-key", "operator-token"];
 
-/// Whether an entry belongs to no node: the lock, a certificate, people's keys, and what a file system puts into its root.
+/// Whether an entry belongs to no node: the lock, the certificate, operator credentials, or `lost+found`.
 fn is_unowned(name: &OsStr) -> bool {
     name == LOCK_FILE
         || name == TLS_DIR
@@ -399,8 +399,8 @@ fn is_unowned(name: &OsStr) -> bool {
         || KEY_FILES.iter().any(|file| name == *file)
 }
 
-/// Whether there is anything but such entries, the leftovers of an interrupted first start, and content that was set
-/// aside.
+/// Whether the directory contains anything except unowned entries, leftovers of an interrupted first start, and data
+/// that was set aside.
 fn holds_anything_else(path: &Path) -> io::Result<bool> {
     for entry in std::fs::read_dir(path)? {
         let name = entry?.file_name();
@@ -411,7 +411,7 @@ fn holds_anything_else(path: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-/// The node that the directory belongs to; `None` if there is no such directory, or an empty one.
+/// The node that the directory belongs to; `None` if the directory is missing or empty.
 fn owner(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
     let io = |path: &Path, source| DataDirError::Io {
         path: path.to_owned(),
@@ -433,7 +433,7 @@ fn owner(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
     }
 }
 
-/// Completes what [`DataDir::set_aside`] has begun: everything is moved before the directory gets a new `node.json`.
+/// Completes [`DataDir::set_aside`]. Everything is moved before the directory gets a new `node.json`.
 fn finish_set_aside(path: &Path) -> Result<(NodeFile, PathBuf), DataDirError> {
     let failed = |source| DataDirError::Io {
         path: path.to_owned(),

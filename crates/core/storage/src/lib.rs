@@ -1,26 +1,25 @@
-//! What one node keeps on its disk: its identity, the log of all its partitions, payload blocks, and
-//! checkpoints of metadata.
+//! A node's on-disk storage: its identity, the log of all its partitions, payload blocks, and metadata checkpoints.
 //!
-//! After a restart a partition is rebuilt from its last checkpoint and the log entries after it. This crate
-//! must not know Raft, AWS or the engine: to it an entry, a record and a row are bytes with a number or a
-//! key. It is the only importer of raft-engine and sled.
+//! After a restart, a partition is rebuilt from its last checkpoint and the log entries after it. This crate must not
+//! depend on Raft, AWS or the engine: entries, records and rows are opaque bytes with a number or a key. It is the only
+//! crate that depends on raft-engine and sled.
 //!
 //! - [`identity`]: the data directory, the node that it belongs to, and its lock;
-//! - [`private`]: which users of the machine may read it;
+//! - [`private`]: file permissions;
 //! - [`log`]: one group-committed log for all partitions;
-//! - [`blocks`]: immutable runs of records in segment files, written in the background;
+//! - [`blocks`]: immutable sequences of records in segment files, written in the background;
 //! - [`object`]: the layout of objects in tiered storage;
 //! - [`checkpoint`]: two generations of metadata rows for each partition;
-//! - [`seal`] and [`master`]: what is stored may be encrypted, under a key that a master key opens;
+//! - [`cipher`] and [`master`]: optional encryption at rest, with a data key wrapped by a master key;
 //! - [`offline`]: read-only access to the directory of a stopped node;
-//! - [`space`]: how much disk space is left;
-//! - [`Work`]: who writes, a thread or the caller;
-//! - [`disk`]: the few file operations that log and blocks need, so that faults can be put below them;
-//! - `fault` (feature `fault`): the disk that loses power, tears writes and flips bits.
+//! - [`space`]: free disk space;
+//! - [`WorkMode`]: whether a background thread or the caller writes;
+//! - [`disk`]: the file operations of the log and the blocks, as a trait for fault injection;
+//! - `fault` (feature `fault`): a disk that loses power, tears writes and flips bits.
 //!
-//! Rules that hold everywhere: what was acknowledged is on the disk; every record carries a checksum that
-//! is checked on every read from the disk; a write or a sync that fails ends the process by way of
-//! [`FatalHook`], because after a failed fsync nobody can say what the disk holds.
+//! Invariants: every acknowledged write is on disk; every record has a checksum that is verified on every disk read; a
+//! failed write or sync aborts the process through [`FatalHook`], because the disk's contents are unknown after a
+//! failed fsync.
 
 mod aside;
 pub mod blocks;

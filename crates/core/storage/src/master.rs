@@ -1,4 +1,5 @@
-//! Master keys: each directory and each backup is encrypted under a key of its own, which stands beside it, wrapped by a master key.
+//! Envelope encryption: each data directory and backup has its own data key, which is stored with it, wrapped by a
+//! master key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,68 +12,68 @@ use zeroize::Zeroizing;
 
 use crate::seal::{KEY_BYTES, Seal};
 
-/// A key of a directory or a backup.
+/// The key that encrypts one directory or backup.
 pub type DataKey = Zeroizing<[u8; KEY_BYTES]>;
 
-/// What wraps keys, wherever it is kept.
+/// A key-encryption key, held locally or in an external service.
 pub trait MasterKey: Send + Sync {
-    /// Its name, which tells nothing of the key itself.
+    /// The key's name, which reveals nothing about the key itself.
     fn name(&self) -> &str;
-    /// Encrypts a key. May block the thread.
+    /// Encrypts a data key. May block the thread.
     ///
     /// # Errors
-    /// In words, when the key cannot be asked.
+    /// A description of the failure, if the master key is unavailable.
     fn wrap(&self, key: &DataKey) -> Result<Vec<u8>, String>;
-    /// Decrypts what [`Self::wrap`] gave. May block the thread.
+    /// Decrypts the result of [`Self::wrap`]. May block the thread.
     ///
     /// # Errors
-    /// In words, when it is not that, or the key cannot be asked.
+    /// A description of the failure, if the ciphertext is invalid or the master key is unavailable.
     fn unwrap(&self, wrapped: &[u8]) -> Result<DataKey, String>;
 }
 
-/// A key under a master key, as it stands beside what it encrypts.
+/// A data key encrypted with a master key, as stored next to the data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrappedKey {
     /// The name of the master key.
     pub master: String,
-    /// The key, encrypted, in base64.
+    /// The encrypted data key, in base64.
     pub key: String,
 }
 
-/// Why something encrypted cannot be read. Each sentence says what to do.
+/// Why encrypted data cannot be read. Each message says what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MasterKeyError {
-    /// No master key was given.
+    /// No master key is configured.
     #[error(
         "the data is encrypted with the master key {0}, but no key is configured; set encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE) to the file that contains the key. The data cannot be read without it"
     )]
     Missing(String),
-    /// Another one was given.
+    /// A different master key is configured.
     #[error(
         "the data is encrypted with the master key {wanted}, but the configured key is {given}; configure the original key, or set encryption.old_key_file to the original key to rotate to the new one"
     )]
     Other {
-        /// The one that is needed.
+        /// The name of the required key.
         wanted: String,
-        /// The one that was given.
+        /// The name of the configured key.
         given: String,
     },
-    /// The master key does not answer, or the wrapped key is damaged.
+    /// The master key is unavailable, or the wrapped key is corrupt.
     #[error("failed to encrypt or decrypt the data key with the master key {name}: {reason}")]
     Refused {
-        /// The master key.
+        /// The name of the master key.
         name: String,
-        /// What is wrong.
+        /// A description of the failure.
         reason: String,
     },
 }
 
-/// The master keys that a node has.
+/// The master keys that a node is configured with.
 #[derive(Clone)]
 pub struct MasterKeys {
     /// Wraps new keys.
     pub current: Arc<dyn MasterKey>,
-    /// Opens what it has wrapped before the current one took its place.
+    /// The previous master key, used only for unwrapping during a key rotation.
     pub old: Option<Arc<dyn MasterKey>>,
 }
 
@@ -83,26 +84,26 @@ impl fmt::Debug for MasterKeys {
 }
 
 impl MasterKeys {
-    /// Makes a key, and wraps it.
+    /// Generates a data key, and wraps it.
     ///
     /// # Errors
-    /// The master key cannot be asked.
+    /// The master key is unavailable.
     pub fn make(&self) -> Result<(DataKey, WrappedKey), MasterKeyError> {
         let key = Zeroizing::new(rand::random());
         let wrapped = self.wrap(&key)?;
         Ok((key, wrapped))
     }
 
-    /// A key in clear, from its hexadecimal digits.
+    /// Parses a plaintext data key from hexadecimal digits.
     pub fn data_key(digits: &str) -> Option<DataKey> {
         let bytes = Zeroizing::new(from_hex(digits.as_bytes())?);
         Some(Zeroizing::new(bytes.as_slice().try_into().ok()?))
     }
 
-    /// Wraps a key under the current master key.
+    /// Wraps a data key with the current master key.
     ///
     /// # Errors
-    /// It cannot be asked.
+    /// The master key is unavailable.
     pub fn wrap(&self, key: &DataKey) -> Result<WrappedKey, MasterKeyError> {
         let master = self.current.name().to_owned();
         match self.current.wrap(key) {
@@ -117,10 +118,10 @@ impl MasterKeys {
         }
     }
 
-    /// What decrypts something beside which its wrapped key stands; `None` if it is in clear.
+    /// Returns the cipher for a wrapped key, or `None` if there is no such key because the data is not encrypted.
     ///
     /// # Errors
-    /// As [`Self::unwrap`].
+    /// See [`Self::unwrap`].
     pub fn seal(
         keys: Option<&Self>,
         wrapped: Option<&WrappedKey>,
@@ -129,10 +130,10 @@ impl MasterKeys {
         Ok(key.transpose()?.map(|key| Arc::new(Seal::new(&key))))
     }
 
-    /// Opens a wrapped key with whichever master key has wrapped it.
+    /// Unwraps a data key with whichever master key wrapped it.
     ///
     /// # Errors
-    /// None of them has, or it cannot be asked.
+    /// That master key is not configured, or is unavailable.
     pub fn unwrap(keys: Option<&Self>, wrapped: &WrappedKey) -> Result<DataKey, MasterKeyError> {
         let wanted = &wrapped.master;
         let keys = keys.ok_or_else(|| MasterKeyError::Missing(wanted.clone()))?;
@@ -155,21 +156,21 @@ impl MasterKeys {
     }
 }
 
-/// A master key that was given itself, by a file or a variable.
+/// A master key whose bytes are provided directly, in a file or an environment variable.
 pub struct LocalKey {
     name: String,
     seal: Seal,
 }
 
-/// What a wrapped key is sealed for.
+/// The associated data for wrapping a data key.
 const PLACE: &[u8] = b"levada data key";
-/// Characters of a key in hexadecimal digits.
+/// Length of a key in hexadecimal digits.
 const HEX_CHARS: usize = 2 * KEY_BYTES;
-/// Hexadecimal digits of a name.
+/// Length of a key's name in hexadecimal digits.
 const NAME_DIGITS: usize = 16;
 
 impl LocalKey {
-    /// From 32 bytes. The name is made of them by a cipher that does not lead back.
+    /// Creates a key from 32 bytes. Its name is a one-way fingerprint of them.
     pub fn new(key: &[u8; KEY_BYTES]) -> Self {
         let seal = Seal::new(key);
         let (fingerprint, _) = seal.seal_row(0, (b"levada master key", b""));
@@ -178,11 +179,11 @@ impl LocalKey {
         Self { name, seal }
     }
 
-    /// From what a file holds: text as `openssl rand -base64 32` or `-hex 32` prints it, or the 32 bytes themselves.
+    /// Parses a key file: the output of `openssl rand -base64 32` or `-hex 32`, or 32 raw bytes.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let text = bytes.trim_ascii();
         let bytes: Option<Vec<u8>> = match text.len() {
-            // A word of as many letters is none: it could be guessed.
+            // 32 printable characters are not accepted as raw bytes, because they could be a guessable password.
             _ if bytes.len() == KEY_BYTES && !bytes.iter().all(u8::is_ascii_graphic) => {
                 Some(bytes.to_vec())
             }
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_opens_under_the_master_key_that_wrapped_it() {
+    fn data_key_unwraps_only_with_its_master_key() {
         let (key, wrapped) = keys(1, None).make().unwrap();
         assert_eq!(
             MasterKeys::unwrap(Some(&keys(1, None)), &wrapped),
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_key_is_read_as_people_write_it() {
+    fn master_key_parses_from_base64_hex_or_raw_bytes() {
         let name = LocalKey::new(&[0xab; KEY_BYTES]).name;
         for text in [
             format!("{}\n", BASE64_STANDARD.encode([0xab; KEY_BYTES])),

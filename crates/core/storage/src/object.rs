@@ -19,12 +19,12 @@ const MAGIC: &[u8; 8] = b"LVDTIER1";
 const CHUNKS_MAX: usize = 32;
 const ENTRY_BYTES: usize = 20;
 const LENGTH_BYTES: usize = 4;
-/// A chunk ends with the record that reaches this size: the least that a read downloads.
+/// Target size of a chunk, which is the smallest unit that a read downloads. The last record may exceed it.
 pub const CHUNK_BYTES: usize = 1 << 20;
 /// The size of the header.
 pub const HEADER_BYTES: usize = MAGIC.len() + CHUNKS_MAX * ENTRY_BYTES;
 
-/// The bytes are not those that were written.
+/// Why an object failed verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ObjectError {
     /// Bytes are missing.
@@ -35,14 +35,14 @@ pub enum ObjectError {
     Corrupt(&'static str),
 }
 
-/// An entry of the header.
+/// The header's description of one chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
     /// The position of its first record.
     pub first: u64,
     /// The number of its records.
     pub records: u32,
-    /// Its bytes within the object.
+    /// Its byte range within the object.
     pub range: Range<usize>,
     checksum: u32,
 }
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stored_layout_does_not_change() {
+    fn stored_layout_is_stable() {
         let (bytes, checksum) = encode(9, 5, &["one".into()], None);
         assert_eq!((bytes.len(), checksum), (655, 0x6db4_469d));
     }
@@ -228,7 +228,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_chunk_with_a_valid_checksum_is_decoded_whole_or_rejected(
+        fn chunk_with_valid_checksum_is_fully_decoded_or_rejected(
             bytes in prop::collection::vec(prop_oneof![4 => Just(0), 1 => 0..6_u8], 0..16),
             records in 1..4_u32,
         ) {

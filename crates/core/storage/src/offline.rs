@@ -30,7 +30,7 @@ pub struct OfflineStores {
     pub log: LogStore,
     /// A copy of the checkpoints.
     pub checkpoints: CheckpointStore,
-    /// Has no writer thread, and is never asked to write.
+    /// Has no writer thread, and is never written to.
     blocks: BlockStore,
 }
 

@@ -1,9 +1,9 @@
-//! Access to a node's files: for its user, and for a group with which the directory is shared on purpose.
+//! Restricts a node's files to its user, and to a group with which the directory is deliberately shared.
 //!
 //! A directory counts as shared with its group if other users have no access to it, if it has the set-group-ID bit
-//! (which Kubernetes' `fsGroup` sets), or if its group is not the process's own. The group then has access to what is
-//! made in it too. All other access is removed from files that this user owns; files of other users stay as they are.
-//! If a mode can't be changed, the node starts all the same.
+//! (which Kubernetes' `fsGroup` sets), or if its group is not the process's own. The group then also has access to new
+//! files in it. All other access is removed from files that this user owns; files of other users are not changed. A
+//! failure to change a mode does not prevent startup.
 
 use std::fs::{DirBuilder, Metadata, OpenOptions, Permissions};
 use std::io;
@@ -17,10 +17,10 @@ const GROUP: u32 = 0o070;
 const OTHERS: u32 = 0o007;
 const SET_GROUP_ID: u32 = 0o2000;
 const MODE: u32 = 0o7777;
-/// The bits that a file takes over from its directory's mode: all but those to execute.
+/// The mode bits that a file inherits from its directory: all except execute.
 const FILE: u32 = 0o666;
 
-/// The group's mode bits for what is made in a directory.
+/// The group's mode bits for new entries in a directory.
 fn group_bits(dir: &Metadata) -> u32 {
     let is_shared = dir.mode() & OTHERS == 0
         || dir.mode() & SET_GROUP_ID != 0
@@ -32,20 +32,20 @@ fn mode_within(dir: &Path) -> u32 {
     OWNER | std::fs::metadata(dir).map_or(0, |found| group_bits(&found))
 }
 
-/// Makes a directory and its missing parents, accessible to this user only.
+/// Creates a directory and its missing parents, accessible only to this user.
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(OWNER).create(path)
 }
 
-/// Makes a subdirectory, if it is missing, with the access that `dir` gives to user and group.
+/// Creates a subdirectory, if it is missing, with the user and group permissions of `dir`.
 pub(crate) fn create_dir_within(dir: &Path, name: &str) -> io::Result<()> {
     let mode = mode_within(dir);
     let path = dir.join(name);
     DirBuilder::new().recursive(true).mode(mode).create(path)
 }
 
-/// Options to make a file with the access that its directory gives to user and group. The caller adds what becomes of
-/// an existing file: `truncate` or `create_new`.
+/// Options for creating a file with the user and group permissions of its directory. The caller adds `truncate` or
+/// `create_new` to choose how an existing file is handled.
 pub fn new_file(path: &Path) -> OpenOptions {
     let mode = mode_within(path.parent().unwrap_or(Path::new(""))) & FILE;
     let mut options = OpenOptions::new();
@@ -53,7 +53,7 @@ pub fn new_file(path: &Path) -> OpenOptions {
     options
 }
 
-/// Removes the access of all others to a data directory and to the entries of these names in it.
+/// Removes other users' access to a data directory and to the named entries in it.
 pub(crate) fn tighten(dir: &Path, names: &[&str]) {
     let Ok(found) = std::fs::metadata(dir) else {
         return;
@@ -106,21 +106,21 @@ mod tests {
     }
 
     #[test]
-    fn what_everybody_could_read_is_the_owners() {
+    fn world_readable_directory_is_restricted_to_owner() {
         assert_eq!(tightened(0o755), (0o700, 0o600));
         assert_eq!(tightened(0o777), (0o700, 0o600));
         assert_eq!(tightened(0o700), (0o700, 0o600));
     }
 
     #[test]
-    fn what_is_shared_with_a_group_on_purpose_stays_so() {
+    fn deliberate_group_access_is_preserved() {
         assert_eq!(tightened(0o750), (0o750, 0o640));
-        // As a volume is with `fsGroup`.
+        // The mode of a Kubernetes volume with `fsGroup`.
         assert_eq!(tightened(0o2775), (0o2770, 0o640));
     }
 
     #[test]
-    fn what_is_made_is_for_whom_its_directory_is_for() {
+    fn new_entries_inherit_directory_permissions() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("above").join("data");
         create_dir_all(&dir).unwrap();

@@ -1,23 +1,24 @@
-//! Encrypts what is stored, record by record, under one key for a whole directory or backup.
+//! Encrypts stored data record by record, with one key per directory or backup.
 //!
 //! ```text
-//! sealed    { nonce 12 bytes, ciphertext, tag 16 bytes }
+//! encrypted record    { nonce 12 bytes, ciphertext, tag 16 bytes }
 //! ```
 //!
-//! The cipher is AES-256-GCM-SIV (RFC 8452). A record is sealed for its place, such as an entry's number in its log: moved elsewhere
-//! it does not open.
+//! The cipher is AES-256-GCM-SIV (RFC 8452). The associated data (AAD) binds a record to its location, such as an
+//! entry's index in its log, so a record that is moved fails to decrypt.
 
 use aes_gcm_siv::aead::{Aead as _, AeadInOut as _, Payload};
 use aes_gcm_siv::{Aes256GcmSiv, KeyInit as _, Nonce};
 use bytes::Bytes;
 
-/// Bytes of a key.
+/// The size of a key in bytes.
 pub const KEY_BYTES: usize = 32;
 const NONCE_BYTES: usize = 12;
-/// The nonce of what must look the same each time. This cipher then shows which contents are equal, and nothing else.
+/// The nonce for deterministic encryption. GCM-SIV is nonce-misuse resistant, so this reveals only which plaintexts are
+/// equal.
 const SAME: [u8; NONCE_BYTES] = [0; NONCE_BYTES];
 
-/// What was sealed does not open: it was changed, moved, or sealed under another key.
+/// Decryption failed: the ciphertext was modified, moved, or encrypted with another key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the data cannot be decrypted: it was modified, or encrypted with a different key")]
 pub struct SealError;
@@ -28,13 +29,13 @@ impl From<SealError> for std::io::Error {
     }
 }
 
-/// Encrypts and decrypts under one key.
+/// Encrypts and decrypts with one key.
 pub struct Seal(Aes256GcmSiv);
 
-/// The key is never said.
+/// Omits the key.
 impl std::fmt::Debug for Seal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Seal")
+        f.write_str("Cipher")
     }
 }
 
@@ -42,17 +43,17 @@ impl Seal {
     /// Bytes that encryption adds: the nonce and the tag.
     pub(crate) const OVERHEAD_BYTES: usize = NONCE_BYTES + 16;
 
-    /// Under this key.
+    /// Creates a cipher with the given key.
     pub fn new(key: &[u8; KEY_BYTES]) -> Self {
         Self(Aes256GcmSiv::new(key.into()))
     }
 
-    /// Encrypts a record for its place.
+    /// Encrypts a record with a random nonce, and authenticates it together with the associated data `aad`.
     pub fn seal(&self, place: &[u8], record: &[u8]) -> Bytes {
         self.seal_with_nonce(rand::random(), place, record)
     }
 
-    /// Like [`Self::seal`], with a reproducible result.
+    /// Like [`Self::encrypt`], but with a given nonce, so that the result is deterministic.
     pub(crate) fn seal_with_nonce(
         &self,
         nonce: [u8; NONCE_BYTES],
@@ -71,16 +72,16 @@ impl Seal {
         sealed.into()
     }
 
-    /// Decrypts what [`Self::seal`] gave for the same place.
+    /// Decrypts the result of [`Self::encrypt`], given the same associated data.
     ///
     /// # Errors
-    /// It is not that.
+    /// The ciphertext fails authentication.
     pub fn open(&self, place: &[u8], sealed: &[u8]) -> Result<Bytes, SealError> {
         let (nonce, sealed) = sealed.split_first_chunk().ok_or(SealError)?;
         self.decrypt(*nonce, place, sealed)
     }
 
-    /// Encrypts a row of a partition. The same row looks the same each time, so that a save can tell which have changed.
+    /// Encrypts a row of a partition deterministically, so that a save can detect which rows have changed.
     pub(crate) fn seal_row(&self, partition: u32, (key, value): (&[u8], &[u8])) -> (Bytes, Bytes) {
         let place = partition.to_le_bytes();
         let sealed_key = self.encrypt(SAME, &place, key);
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_opens_in_its_place_alone() {
+    fn decrypt_fails_with_wrong_aad_key_or_modified_ciphertext() {
         let seal = Seal::new(&[7; KEY_BYTES]);
         let sealed = seal.seal(b"here", b"a message");
         assert!(!sealed.windows(7).any(|w| w == b"message"));
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_looks_the_same_each_time_and_belongs_to_its_partition() {
+    fn row_encryption_is_deterministic_and_bound_to_partition_and_key() {
         let seal = Seal::new(&[7; KEY_BYTES]);
         let row = (&b"key"[..], &b"value"[..]);
         let (key, value) = seal.seal_row(3, row);

@@ -1,7 +1,7 @@
 //! How much space the data directory's file system has left.
 //!
-//! A full disk ends the process (see `fatal`), so the layers above ask here and refuse writes with an error
-//! while there is still room for what the node itself must write.
+//! A full disk aborts the process (see `fatal`), so higher layers check the free space here, and reject writes while
+//! enough is left for the node's own writes.
 
 use std::io;
 use std::path::Path;
@@ -19,7 +19,7 @@ pub struct Space {
 }
 
 impl Space {
-    /// Asks the file system that holds `path`.
+    /// Queries the file system that contains `path`.
     pub fn of(path: &Path) -> io::Result<Self> {
         let stat = rustix::fs::statvfs(path)?;
         Ok(Self {
@@ -58,7 +58,7 @@ impl Pressure {
 pub struct Headroom {
     /// How urgent compaction is.
     pub pressure: Pressure,
-    /// What one step may write before it frees anything.
+    /// Bytes that one compaction step may write before it frees anything.
     pub bytes: u64,
 }
 
@@ -71,8 +71,8 @@ impl Default for Headroom {
     }
 }
 
-/// Says whether a file system is above a floor, with some distance between refusing and accepting again, so
-/// that a node at the edge doesn't flap.
+/// Decides whether there is enough free space to accept writes, with hysteresis so that a node at the threshold does
+/// not flap.
 #[derive(Debug)]
 pub struct SpaceWatch {
     refuse_below_bytes: u64,
@@ -81,7 +81,7 @@ pub struct SpaceWatch {
 }
 
 impl SpaceWatch {
-    /// Refuses below `refuse_below_bytes`, accepts again once a quarter more than that is free.
+    /// Rejects writes below `reject_below_bytes`, and accepts them again once 25 % more than that is free.
     pub fn new(refuse_below_bytes: u64) -> Self {
         Self {
             refuse_below_bytes,
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_has_a_file_system_with_room() {
+    fn space_is_reported_only_for_existing_paths() {
         let dir = tempfile::tempdir().unwrap();
         let space = Space::of(dir.path()).unwrap();
         assert!(space.total_bytes >= space.free_bytes);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn refusing_ends_only_with_room_to_spare() {
+    fn writes_resume_only_above_the_higher_threshold() {
         let free = |free_bytes| Space {
             free_bytes,
             total_bytes: 10_000,

@@ -3,7 +3,7 @@
 //! Only stored bytes that fail validation are damage. sled, raft-engine and openraft turn I/O errors into text or into panics,
 //! so the text is all that identifies them.
 
-/// `ENOENT`. A stored file that is missing is damage.
+/// `ENOENT`, which counts as damage because a stored file is missing.
 const NOT_FOUND: &str = "2";
 
 /// Whether an error's text quotes an error of the operating system, in its `Display` or `Debug` form.

@@ -1,12 +1,12 @@
-//! Who does the background work of the log and the blocks.
+//! Selects which thread does the background work of the log and the block store.
 
-/// Who writes what callers have queued.
+/// Which thread writes the queued data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Work {
-    /// A thread of the store, as soon as there is something to write.
+    /// A background thread, as soon as there is something to write.
     #[default]
     OnThreads,
-    /// The store's owner, by calling `work` whenever it chooses. So the simulator decides how long a disk takes, and
-    /// what is still unwritten when the power fails.
+    /// The store's owner, by calling `work`. This lets the simulator decide how long disk I/O takes, and what is still
+    /// unwritten when the power fails.
     OnCall,
 }

@@ -1,8 +1,8 @@
-//! sled under kill -9: a child saves checkpoints without pause, the parent kills it in the middle, opens what
-//! is left, and finds a whole checkpoint that is no older than the last that was acknowledged.
+//! Tests sled under `kill -9`. A child process saves checkpoints continuously. The parent kills it during a save, and
+//! verifies that the store has an intact checkpoint no older than the last acknowledged one.
 //!
-//! Fifteen cycles in the suite; `LEVADA_KILL_CYCLES=1000 cargo test --release -p levada-storage --test
-//! checkpoint_kill` for a night's worth.
+//! The default is 15 cycles. For an overnight run: `LEVADA_KILL_CYCLES=1000 cargo test --release -p levada-storage
+//! --test checkpoint_kill`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -18,8 +18,8 @@ const DIR: &str = "LEVADA_KILL_DIR";
 const CYCLES: &str = "LEVADA_KILL_CYCLES";
 const CYCLES_DEFAULT: u64 = 15;
 
-/// The rows of a save, of which about a tenth differ from the one before.
-/// Every third save is too much for one batch, and the two after it have much to remove.
+/// The rows of a save, about a tenth of which differ from the previous save. Every third save needs several batches,
+/// and the two after it remove many rows.
 fn rows(save: u64) -> Vec<(Bytes, Bytes)> {
     let many = if save.is_multiple_of(3) { 2_600 } else { 200 };
     (0..many + save % 50)
@@ -68,7 +68,7 @@ fn child() {
 }
 
 #[test]
-fn a_kill_in_the_middle_of_a_save_loses_nothing_acknowledged() {
+fn kill_during_save_loses_no_acknowledged_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let cycles = std::env::var(CYCLES)
         .ok()
@@ -87,7 +87,7 @@ fn a_kill_in_the_middle_of_a_save_loses_nothing_acknowledged() {
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1);
         let saves = 1 + (random >> 40) % 12;
-        // Part of a save's time, so that the kill falls anywhere in the next one.
+        // A fraction of a save's duration, so that the kill hits a random point of the next save.
         let pause = Duration::from_micros((random >> 50) % 8_000);
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut seen = 0;

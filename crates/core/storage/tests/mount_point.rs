@@ -1,4 +1,4 @@
-//! A data directory that is a mount point. This test starts a process, so it has its own binary.
+//! Tests a data directory that is a mount point. The test starts a process, so it has its own binary.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -9,11 +9,11 @@ const DATA_DIRS: [&str; 4] = ["log", "blocks", "checkpoints", "sns"];
 /// These stay in place, because clients and operators depend on them.
 const RETAINED_FILES: [&str; 3] = ["tls/file", "root-key", "operator-token"];
 
-/// In a mount namespace of its own, this test is run again with the directory mounted on itself, and its log once more.
+/// The test reruns itself in a new mount namespace, with the data directory and its log each bind-mounted on itself.
 #[test]
-fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
+fn set_aside_moves_the_contents_of_a_mount_point() {
     const MOUNTED: &str = "LEVADA_TEST_MOUNTED";
-    const NAME: &str = "a_directory_that_is_a_mount_point_is_set_aside_by_its_content";
+    const NAME: &str = "set_aside_moves_the_contents_of_a_mount_point";
     if let Some(path) = std::env::var_os(MOUNTED) {
         let path = Path::new(&path);
         let beside = path.with_file_name("beside");
@@ -21,7 +21,7 @@ fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
         assert_eq!(refused.kind(), io::ErrorKind::ResourceBusy);
         let was = DataDir::open(path).unwrap().node_id();
         let aside = DataDir::open(path).unwrap().set_aside().unwrap();
-        // The mounted log stays where it is, and its content was set aside in it.
+        // The mounted log directory stays, and its contents were set aside inside it.
         let log = path.join("log").join("damaged-1").join("file");
         std::fs::create_dir(aside.join("log")).unwrap();
         std::fs::copy(log, aside.join("log").join("file")).unwrap();

@@ -1,11 +1,11 @@
-//! The name and the content of a block.
+//! The ID and the records of a block.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_types::PartitionId;
 
-/// Names a block: the log that it is a piece of, and the position of its first record.
+/// Identifies a block by its log and the position of its first record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockId {
     /// The partition that holds the log.
@@ -16,5 +16,5 @@ pub struct BlockId {
     pub first: u64,
 }
 
-/// A block's records, in rising order of position. Shared, never changed.
+/// A block's records, sorted by position. Shared and immutable.
 pub type BlockRecords = Arc<[(u64, Bytes)]>;

@@ -1,4 +1,4 @@
-//! What the block store asks of the disk and of its page cache.
+//! Tests of the block store's disk I/O and its use of the page cache.
 
 use std::collections::HashSet;
 use std::sync::OnceLock;
@@ -11,12 +11,12 @@ use crate::disk::DiskFile;
 
 const PARTITION: PartitionId = PartitionId(1);
 
-/// The real disk, watched.
+/// Counters and hooks for an instrumented real disk.
 #[derive(Default)]
 struct Watch {
     reads: AtomicU64,
     readers: Mutex<HashSet<ThreadId>>,
-    /// The number of a read that fails.
+    /// The sequence number of a read that should fail.
     failing_read: Option<u64>,
     uncached: AtomicU64,
     is_slow: AtomicBool,
@@ -63,7 +63,7 @@ impl DiskFile for Watched<Arc<dyn DiskFile>> {
             return Err(io::Error::other("a bad sector"));
         }
         if self.1.is_slow.load(SeqCst) {
-            // Time for others to ask for the same. Nothing announces that they wait.
+            // Gives other threads time to request the same block. Nothing signals that they are waiting.
             std::thread::sleep(Duration::from_millis(100));
         }
         self.0.read_at(buf, offset)
@@ -98,7 +98,7 @@ impl DiskFile for Watched<Arc<dyn DiskFile>> {
     }
 }
 
-/// A store whose first block is on the disk only.
+/// A store whose first block is on disk but not in memory.
 struct Rig {
     store: BlockStore,
     watch: Arc<Watch>,
@@ -142,7 +142,7 @@ impl Rig {
 }
 
 #[test]
-fn blocks_stay_in_the_page_cache_for_eight_segments_after_a_read_of_the_disk() {
+fn page_cache_is_used_for_eight_segments_after_a_disk_read() {
     let mut rig = Rig::new();
     for _ in 0..2 {
         assert!(!rig.write());
@@ -153,7 +153,7 @@ fn blocks_stay_in_the_page_cache_for_eight_segments_after_a_read_of_the_disk() {
 }
 
 #[test]
-fn a_consumer_that_keeps_up_needs_no_page_cache() {
+fn reads_from_memory_do_not_enable_the_page_cache() {
     let mut rig = Rig::new();
     let newest = id(PARTITION, 100 * (rig.blocks - 1));
     rig.store.read_block(newest).unwrap();
@@ -161,7 +161,7 @@ fn a_consumer_that_keeps_up_needs_no_page_cache() {
 }
 
 #[test]
-fn those_who_want_a_block_at_once_share_one_read() {
+fn concurrent_readers_of_a_block_share_one_disk_read() {
     let rig = Rig::new();
     rig.watch.is_slow.store(true, SeqCst);
     std::thread::scope(|threads| {
@@ -172,7 +172,8 @@ fn those_who_want_a_block_at_once_share_one_read() {
     assert_eq!(rig.watch.reads.load(SeqCst), 1);
 }
 
-/// Syncs the blocks at 0 and 100, and during the `n`th write puts the one at `first(n)`. Returns the blocks that a restart finds.
+/// Syncs the blocks at 0 and 100, and puts the block at `first(n)` during the `n`th write. Returns the blocks found
+/// after a restart.
 fn synced_beside_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
     // More than half a segment, so that each is written alone.
     const RECORD_BYTES: usize = 4_000;
@@ -205,13 +206,13 @@ fn synced_beside_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
 }
 
 #[test]
-fn a_sync_ends_although_blocks_come_as_fast_as_they_are_written() {
+fn sync_completes_despite_continuous_puts() {
     let found = synced_beside_puts(|write| (write < 50).then_some(200 + 100 * write));
     assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
 }
 
 #[test]
-fn a_sync_writes_what_has_replaced_one_of_its_blocks() {
+fn sync_includes_a_block_replaced_during_the_sync() {
     let found = synced_beside_puts(|write| (write == 0).then_some(100));
     assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
 }
@@ -219,7 +220,8 @@ fn a_sync_writes_what_has_replaced_one_of_its_blocks() {
 #[test]
 fn syncs_are_small_unless_the_writer_is_behind() {
     const MIB: usize = 1 << 20;
-    // With the small budget it is behind until four blocks are left: it syncs after 8, 16 and 20 blocks, and then after each.
+    // With the small budget, the writer is behind until four blocks remain: it syncs after 8, 16 and 20 blocks, and
+    // then after each.
     for (budget, syncs) in [(64 * MIB, 24), (4 * MIB, 3 + 4)] {
         let dir = tempfile::tempdir().unwrap();
         let options = BlockOptions {
@@ -236,7 +238,7 @@ fn syncs_are_small_unless_the_writer_is_behind() {
     }
 }
 
-/// A store in which two blocks of a log are a backlog.
+/// A store that treats two blocks of a log as a backlog.
 fn with_backlogs(dir: &Path) -> BlockStore {
     let options = BlockOptions {
         backlog_blocks: 2,
@@ -247,7 +249,7 @@ fn with_backlogs(dir: &Path) -> BlockStore {
     BlockStore::open(dir, options).unwrap()
 }
 
-/// Puts a quarter of a segment, and lets the writer work. Returns how many blocks it wrote.
+/// Puts a block of a quarter segment and runs the writer. Returns the number of blocks written.
 fn written_by_put(store: &BlockStore, id: BlockId) -> u64 {
     let before = store.stats().written_blocks.load(SeqCst);
     store.put(id, records(id.first, 1_600));
@@ -256,7 +258,7 @@ fn written_by_put(store: &BlockStore, id: BlockId) -> u64 {
 }
 
 #[test]
-fn only_a_block_behind_a_backlog_of_its_own_log_is_written_at_once() {
+fn block_is_written_immediately_only_if_its_log_has_a_backlog() {
     let dir = tempfile::tempdir().unwrap();
     let store = with_backlogs(dir.path());
     let ids = [0, 100, 200, 300].map(|first| id(PARTITION, first));
@@ -270,7 +272,7 @@ fn only_a_block_behind_a_backlog_of_its_own_log_is_written_at_once() {
 }
 
 #[test]
-fn a_block_that_is_dropped_or_replaced_holds_up_no_other_of_the_backlog() {
+fn dropped_or_replaced_backlog_block_does_not_stall_the_writer() {
     let dir = tempfile::tempdir().unwrap();
     let store = with_backlogs(dir.path());
     for first in [0, 100, 200, 300] {
@@ -283,7 +285,7 @@ fn a_block_that_is_dropped_or_replaced_holds_up_no_other_of_the_backlog() {
 }
 
 #[test]
-fn a_backlog_is_cached_for_eight_segments_after_any_read() {
+fn backlog_blocks_are_cached_for_eight_segments_after_a_read() {
     let dir = tempfile::tempdir().unwrap();
     let store = with_backlogs(dir.path());
     let mut ids = (0..100).map(|n| id(PARTITION, 100 * n));
@@ -292,7 +294,7 @@ fn a_backlog_is_cached_for_eight_segments_after_any_read() {
     }
     let is_cached = |id: &BlockId| {
         written_by_put(&store, *id);
-        // Asking the store would count as a read.
+        // Uses the index directly, because the store's API would count a read.
         store.shared.index().resident(*id).is_some()
     };
     assert!(!is_cached(&ids.next().unwrap()));
@@ -305,7 +307,7 @@ fn a_backlog_is_cached_for_eight_segments_after_any_read() {
     }
 }
 
-/// Opens a directory of three segments for each scanner, each of one block.
+/// Opens a directory with three single-block segments per scanner thread.
 fn open_backlog(watch: &Arc<Watch>, work: Work) -> io::Result<()> {
     let dir = tempfile::tempdir().unwrap();
     let firsts = || (0..3 * scan::SCANNERS_MAX as u64).map(|n| 100 * n);
@@ -326,7 +328,7 @@ fn open_backlog(watch: &Arc<Watch>, work: Work) -> io::Result<()> {
 }
 
 #[test]
-fn a_backlog_is_scanned_by_several_threads_unless_the_owner_does_the_work() {
+fn startup_scan_is_parallel_except_in_manual_mode() {
     for (work, threads) in [(Work::OnThreads, scan::SCANNERS_MAX), (Work::OnCall, 1)] {
         let watch = Arc::default();
         open_backlog(&watch, work).unwrap();
@@ -335,7 +337,7 @@ fn a_backlog_is_scanned_by_several_threads_unless_the_owner_does_the_work() {
 }
 
 #[test]
-fn a_store_does_not_open_if_one_scanner_cannot_read() {
+fn open_fails_if_a_scanner_gets_a_read_error() {
     let watch = Watch {
         failing_read: Some(20),
         ..Watch::default()

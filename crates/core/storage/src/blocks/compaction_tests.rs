@@ -1,4 +1,4 @@
-//! Compaction while disk space is low.
+//! Tests of compaction while disk space is low.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,7 +12,7 @@ use crate::space::Pressure;
 const P1: PartitionId = PartitionId(1);
 const BLOCKS: u64 = 600;
 const RECORD_BYTES: usize = 100;
-/// A sixteenth of a segment, and one block.
+/// The size of one compaction step: a sixteenth of a segment, plus one block.
 const STEP_BYTES: u64 = (4 << 10) + 1_500;
 
 fn open(dir: &Path, disk: Arc<dyn Disk>) -> BlockStore {
@@ -54,7 +54,7 @@ fn set_pressure(store: &BlockStore, pressure: Pressure) {
 }
 
 #[test]
-fn higher_pressure_reclaims_smaller_gaps() {
+fn higher_pressure_compacts_segments_with_less_garbage() {
     use Pressure::{Full, Low, None};
 
     for (period, enough, too_low) in [(2, Low, None), (20, Full, Low)] {
@@ -76,7 +76,7 @@ fn higher_pressure_reclaims_smaller_gaps() {
 }
 
 #[test]
-fn a_step_that_does_not_fit_is_not_started() {
+fn compaction_step_is_skipped_without_enough_headroom() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
     fill(&store, 2);
@@ -86,7 +86,7 @@ fn a_step_that_does_not_fit_is_not_started() {
 }
 
 #[test]
-fn a_damaged_block_delays_its_segment_until_it_is_replaced() {
+fn corrupt_block_delays_compaction_until_it_is_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
     let live = fill(&store, 2);

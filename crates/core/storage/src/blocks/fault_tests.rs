@@ -1,4 +1,4 @@
-//! The block store on a disk that fails: what was synced is there, and a block is never another's bytes.
+//! Tests of the block store on a faulty disk: synced blocks survive, and a read never returns another block's data.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,15 +24,15 @@ fn fault_options(disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> BlockOptions 
     }
 }
 
-/// What may be read of a block after a power cut.
+/// The versions of a block that may be found after a power cut, identified by record length.
 #[derive(Default)]
 struct Expected {
-    /// The content at the last sync, if it was there.
+    /// The version at the last sync, if the block existed.
     synced: Option<usize>,
-    /// Contents that it has had since.
+    /// The versions put since the last sync.
     since: Vec<usize>,
     dropped_since: bool,
-    /// Contents that it has ever had: what was dropped may be found again, until `retain`.
+    /// All versions ever put. A dropped block may reappear until `retain` is called.
     ever: Vec<usize>,
 }
 
@@ -78,8 +78,8 @@ fn power_cuts(seed: u64) {
                 }
                 Err(BlockError::Missing(_) | BlockError::Corrupt { .. }) => {
                     let may_be_gone = expected.dropped_since || expected.synced.is_none();
-                    // A newer copy that was written in part hides the older one. That is allowed: the
-                    // block was replaced, and no sync has confirmed the new one.
+                    // A partially written new version hides the older one. That is allowed: the block was replaced, and
+                    // no sync has confirmed the new version.
                     let replaced = !expected.since.is_empty();
                     let ever = expected.ever.clone();
                     found.insert(
@@ -91,7 +91,7 @@ fn power_cuts(seed: u64) {
                     );
                     assert!(
                         may_be_gone || replaced,
-                        "seed {seed}: {first} was synced and is gone"
+                        "seed {seed}: {first} was synced but is missing"
                     );
                 }
                 Err(e) => panic!("seed {seed}: {e}"),
@@ -144,14 +144,14 @@ fn power_cuts(seed: u64) {
 }
 
 #[test]
-fn what_is_synced_survives_power_cuts() {
+fn synced_blocks_survive_power_cuts() {
     for seed in seeds(80) {
         power_cuts(seed);
     }
 }
 
 #[test]
-fn a_full_disk_and_a_failed_sync_are_fatal_and_never_ok() {
+fn full_disk_and_failed_sync_are_fatal() {
     for fault in [Fault::DiskFull, Fault::SyncError] {
         let dir = tempfile::tempdir().unwrap();
         let disk = FaultDisk::new(3);
@@ -171,7 +171,7 @@ fn a_full_disk_and_a_failed_sync_are_fatal_and_never_ok() {
 }
 
 #[test]
-fn bad_reads_are_errors_and_not_data() {
+fn faulty_reads_return_errors() {
     let dir = tempfile::tempdir().unwrap();
     let disk = FaultDisk::new(4);
     let dead = Arc::new(AtomicBool::new(false));
@@ -205,7 +205,7 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_flipped_bit_costs_one_block_which_can_be_put_again() {
+fn flipped_bit_damages_at_most_one_block_and_put_repairs_it() {
     let dir = tempfile::tempdir().unwrap();
     let fill = || {
         let store = BlockStore::open(dir.path(), options()).unwrap();
@@ -244,7 +244,7 @@ fn a_flipped_bit_costs_one_block_which_can_be_put_again() {
 }
 
 #[test]
-fn a_message_that_looks_like_a_block_is_not_one() {
+fn payload_that_mimics_a_block_header_is_not_recovered_as_a_block() {
     let dir = tempfile::tempdir().unwrap();
     let store = BlockStore::open(dir.path(), options()).unwrap();
     store.put(id(P, 1), records(1, 100));
@@ -252,7 +252,7 @@ fn a_message_that_looks_like_a_block_is_not_one() {
     drop(store);
     let forged = std::fs::read(segments(dir.path()).remove(0)).unwrap();
     std::fs::remove_file(segments(dir.path()).remove(0)).unwrap();
-    // The forged blocks lie at every alignment, behind a header that is then destroyed.
+    // The forged blocks are aligned like real ones, and follow a header that is then corrupted.
     let store = BlockStore::open(dir.path(), options()).unwrap();
     let bait = [vec![0; 512 - 72 - 12], forged.repeat(3)].concat();
     store.put(id(P, 9), vec![(9, bait.into())]);

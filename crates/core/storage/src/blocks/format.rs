@@ -3,15 +3,15 @@
 //! ```text
 //! offset  0 magic "LVDBLOCK"   8 salt   16 sequence   24 log   32 first   40 payload length
 //!        48 partition   52 version   56 count   60 payload CRC32C   64 header CRC32C   68 link CRC32C
-//! payload: count x { position u64, length u32 }, then the records, one after the other; all of it sealed, if the store is encrypted
+//! payload: count x { position u64, length u32 }, then the records, concatenated; encrypted as a whole if the store is
 //! ```
 //!
 //! In a [linked block](super::linked), the count has its highest bit set, and the payload follows { file id u64, bytes u32 }, which
 //! its length includes. The version is unchanged, because an older release would delete segments in which it finds no block.
 //!
-//! Numbers are little endian. A block begins at a multiple of [`ALIGNMENT`], so that after a damaged header
-//! the next block can be found. The salt is the segment's own random number, which stands in its file's
-//! name: a message that looks like a block can't be taken for one.
+//! Numbers are little endian. A block starts at a multiple of [`ALIGNMENT`], so that the next block can be found after
+//! a corrupt header. The salt is a random number per segment, stored in the file name, so that a message that mimics a
+//! block cannot be mistaken for one.
 
 use bytes::Bytes;
 use levada_types::PartitionId;
@@ -19,7 +19,7 @@ use levada_types::PartitionId;
 use super::block::{BlockId, BlockRecords};
 use crate::seal::Seal;
 
-/// Blocks begin at multiples of this: a disk's smallest sector.
+/// Blocks start at multiples of this, the smallest disk sector size.
 pub(super) const ALIGNMENT: u64 = 512;
 /// Bytes of a header.
 pub(super) const HEADER_LEN: usize = 72;
@@ -57,7 +57,8 @@ impl Link {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) id: BlockId,
-    /// Rises with every write of the store: of two copies of a block, the higher one is the newer.
+    /// Increases with every block written. Of two stored versions of a block, the one with the higher sequence is
+    /// newer.
     pub(super) sequence: u64,
     pub(super) count: u32,
     pub(super) payload_len: u64,
@@ -77,7 +78,7 @@ impl Header {
             .saturating_sub(u64::from(self.count) * TABLE_ROW_LEN as u64)
     }
 
-    /// Bytes from the block's beginning to the next one's.
+    /// Bytes from the start of this block to the start of the next.
     pub(super) fn footprint(&self) -> u64 {
         aligned(HEADER_LEN as u64 + self.payload_len)
     }
@@ -108,7 +109,7 @@ impl Header {
         out
     }
 
-    /// Reads a header, or nothing if there is none of this segment.
+    /// Decodes a header. Returns `None` unless it is intact and has this segment's salt.
     pub(super) fn decode(bytes: &[u8], salt: u64) -> Option<Self> {
         let (bytes, rest) = bytes.split_first_chunk::<HEADER_LEN>()?;
         let word = |at: usize| bytes[at..at + 8].try_into().map(u64::from_le_bytes).ok();
@@ -138,7 +139,7 @@ impl Header {
     }
 }
 
-/// What a block is sealed for.
+/// The associated data for encrypting a block, which binds the ciphertext to the block's ID.
 fn place(id: BlockId) -> [u8; 20] {
     let mut place = [0; 20];
     place[..4].copy_from_slice(&id.partition.0.to_le_bytes());
@@ -194,7 +195,7 @@ pub(super) fn encode(
     header
 }
 
-/// Checks a payload against its header and cuts it into records, which share its memory.
+/// Verifies a payload against its header and splits it into records, which share its memory.
 pub(super) fn decode_payload(
     header: &Header,
     payload: &Bytes,
@@ -218,7 +219,7 @@ pub(super) fn decode_payload(
     let opened = seal.map(|seal| seal.open(&place(header.id), payload));
     let opened = opened.transpose().map_err(|e| e.to_string())?;
     let payload = opened.as_ref().unwrap_or(payload);
-    // The checksum fits, so only a bug in the writer could make the rest wrong. It is an error all the same.
+    // The checksum matches, so only a bug in the writer could make the rest invalid. It is still checked.
     let mismatch = || "the block's record index does not match its length".to_owned();
     let count = header.count as usize;
     let mut at = count
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_comes_back() {
+    fn block_round_trips() {
         let (bytes, header) = block();
         assert_eq!(bytes.len() as u64, ALIGNMENT);
         assert_eq!(Header::decode(&bytes, 42), Some(header));
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_block_shows_nothing_and_comes_back() {
+    fn encrypted_block_hides_plaintext_and_round_trips() {
         let seal = Seal::new(&[1; 32]);
         let mut out = Vec::new();
         let records = [(100, Bytes::from_static(b"a secret"))];
@@ -288,12 +289,12 @@ mod tests {
     }
 
     #[test]
-    fn another_segments_block_is_none_of_ours() {
+    fn header_with_wrong_salt_is_rejected() {
         assert_eq!(Header::decode(&block().0, 43), None);
     }
 
     #[test]
-    fn every_flipped_bit_is_seen() {
+    fn every_flipped_bit_is_detected() {
         let (bytes, header) = block();
         for at in 0..(HEADER_LEN + 27) * 8 {
             let mut bytes = bytes.clone();
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_does_not_fit_is_an_error() {
+    fn record_table_that_mismatches_payload_length_is_rejected() {
         let mut payload = vec![0_u8; TABLE_ROW_LEN];
         payload[8] = 200;
         let payload = Bytes::from(payload);

@@ -1,8 +1,8 @@
-//! The state of the block store: where each block is, what is in memory, what waits for the writer.
+//! The in-memory index of the block store: where each block is, which are cached, and which are waiting to be written.
 //!
-//! Invariants: a block is in memory, on disk, or both, never neither; `unwritten` holds exactly the blocks
-//! that have no place on disk, and `backlog` some of them; a segment's `live` holds exactly the blocks whose place is in it. A block
-//! that was dropped while pinned stays until its last pin is released. No I/O in here.
+//! Invariants: every block is in memory, on disk, or both. `unwritten` holds exactly the blocks without a location on
+//! disk, and `backlog` is a subset of them. A segment's `live` holds exactly the blocks located in it. A block that is
+//! dropped while pinned stays until its last pin is released. This module does no I/O.
 
 mod place;
 mod sparse;
@@ -23,43 +23,43 @@ use super::{BlockId, BlockOptions, BlockRecords, BlockStats};
 use crate::log::Origin;
 use crate::space::Headroom;
 
-/// What a record costs in memory beyond its bytes.
+/// Memory overhead per record, in addition to its bytes.
 const RECORD_OVERHEAD_BYTES: usize = 48;
 
 #[derive(Default)]
 struct Block {
-    /// The number of its `put`: a write in flight must not be taken for that of a later block with the same id.
+    /// The sequence number of its `put`, which distinguishes a write in flight from a later block with the same ID.
     put: u64,
     memory_bytes: usize,
     /// Its share of `Index::log_bytes`; 0 once it is dropped.
     payload_bytes: u64,
     records: Option<BlockRecords>,
-    /// Where the log has its payloads, until it is written.
+    /// Where its payloads are in the Raft log, until it is written.
     origins: Arc<[Origin]>,
     place: Option<Place>,
-    /// Where earlier blocks with the same id are, until this one is durable.
+    /// The locations of earlier versions of the block, retained until this one is durable.
     older: Vec<Place>,
-    /// When it was last used, as a number from `Index::uses`, if it is in the cache.
+    /// The value of `Index::uses` at its last use, if it is cached.
     last_use: u64,
-    /// The turn of those who want it from the disk, while there are any.
+    /// Serializes disk reads of the block. It exists only while there are readers.
     turn: Weak<Mutex<()>>,
     pins: u32,
     dropped: bool,
 }
 
-/// Where a block was found.
+/// The result of looking up a block.
 pub(super) enum Found {
     Missing,
     Resident(BlockRecords),
     OnDisk {
         put: u64,
         place: Place,
-        /// Held while the block is read: who waits for it finds the block in the cache.
+        /// Held while the block is read, so that concurrent readers then find it in the cache.
         turn: Arc<Mutex<()>>,
     },
 }
 
-/// A block that is to be written.
+/// A block that is waiting to be written.
 pub(super) struct ToWrite {
     pub(super) id: BlockId,
     pub(super) put: u64,
@@ -67,10 +67,10 @@ pub(super) struct ToWrite {
     pub(super) origins: Arc<[Origin]>,
 }
 
-/// A caller that waits for blocks to be on disk.
+/// A request to make blocks durable.
 pub(super) struct SyncRequest {
     pub(super) partition: Option<PartitionId>,
-    /// The number of the first put after the request.
+    /// The sequence number of the first put after the request.
     asked_at: u64,
     pub(super) done: SyncSender<io::Result<()>>,
 }
@@ -82,24 +82,24 @@ pub(super) struct Index {
     /// The size of each log's blocks.
     log_bytes: BTreeMap<(PartitionId, u64), u64>,
     pub(super) segments: BTreeMap<u64, Segment>,
-    /// Blocks that have no place on disk, oldest first.
+    /// Blocks that are not on disk yet, by put number.
     unwritten: BTreeMap<u64, BlockId>,
     unwritten_bytes: usize,
-    /// The puts of those among them that stand behind a backlog.
+    /// The put numbers of the unwritten blocks whose log has a backlog.
     backlog: BTreeSet<u64>,
     /// Written blocks in memory by their last use, the least recently used first.
     cached: BTreeMap<u64, BlockId>,
     cached_bytes: usize,
-    /// Blocks that have older copies on disk.
+    /// Blocks that have older versions on disk.
     replacing: BTreeSet<BlockId>,
     disk_bytes: u64,
     live_bytes: u64,
     /// Whether a segment may have become empty or sparse since the last check.
     look: bool,
     next_put: u64,
-    /// No put from this number on has replaced a block.
+    /// No put with this number or higher has replaced a block.
     replaced_before: u64,
-    /// How often blocks of the cache were used.
+    /// Counts cache accesses, as the clock for LRU eviction.
     uses: u64,
     /// The sequence of the next block to be written.
     pub(super) next_sequence: u64,
@@ -160,7 +160,7 @@ impl Index {
         }
     }
 
-    /// Adds a block that opening has found on disk.
+    /// Adds a block that the startup scan found on disk.
     pub(super) fn add_found(&mut self, place: Place) {
         let id = place.header.id;
         let block = Block {
@@ -196,7 +196,7 @@ impl Index {
         self.log_bytes.range(range).map(|(_, bytes)| bytes).sum()
     }
 
-    /// True if it had never been written.
+    /// Drops a block. Returns true if it was never written.
     pub(super) fn drop_block(&mut self, id: BlockId) -> bool {
         self.uncount(id);
         let Some(block) = self.blocks.get_mut(&id) else {
@@ -220,7 +220,7 @@ impl Index {
         }
     }
 
-    /// Subtracts a block that was removed from the index from the counts of what is in memory.
+    /// Subtracts a removed block from the memory accounting.
     fn forget_memory(&mut self, block: &Block) {
         self.backlog.remove(&block.put);
         let counted = match block.place {
@@ -238,7 +238,7 @@ impl Index {
         }
     }
 
-    /// Marks the bytes of a place as no longer needed.
+    /// Marks the bytes at a location as garbage.
     fn release_place(&mut self, place: &Place) {
         for (segment, key, bytes) in place.extents() {
             if let Some(segment) = self.segments.get_mut(&segment)
@@ -265,7 +265,7 @@ impl Index {
         }
     }
 
-    /// Releases the old copies of blocks whose new one is on disk. To be called after a sync.
+    /// Releases the old versions of blocks whose new version is on disk. Must be called after a sync.
     pub(super) fn release_replaced(&mut self) {
         let mut old = Vec::new();
         let blocks = &mut self.blocks;
@@ -360,14 +360,14 @@ impl Index {
         }
     }
 
-    /// Whether this is still the place of its block.
+    /// Whether this is still the current location of its block.
     pub(super) fn is_at(&self, place: &Place) -> bool {
         let block = self.blocks.get(&place.header.id);
         let current = block.and_then(|block| block.place.as_ref());
         current.is_some_and(|current| current.header.sequence == place.header.sequence)
     }
 
-    /// Keeps a block that was read from disk.
+    /// Caches a block that was read from disk.
     pub(super) fn cache(&mut self, id: BlockId, put: u64, records: BlockRecords, budget: usize) {
         if let Some(block) = self.blocks.get_mut(&id)
             && block.put == put
@@ -443,14 +443,14 @@ impl Index {
         self.closed = true;
     }
 
-    /// The number of the first put that a request does not wait for. It would never end if it waited for all, while blocks come as
-    /// fast as the disk takes them. But a later put may have replaced a block that it does wait for.
+    /// The first put number that a sync request does not wait for. Waiting for all puts would never finish under
+    /// continuous load. The limit does cover later puts that may have replaced a block that the request waits for.
     pub(super) fn owed_before(&self, request: &SyncRequest) -> u64 {
         request.asked_at.max(self.replaced_before)
     }
 
-    /// Blocks of these puts that wait to be written, oldest first, up to `max_bytes` but at least one; of one partition
-    /// or of all.
+    /// Returns the unwritten blocks among `puts`, oldest first, optionally of one partition only. Stops at `max_bytes`,
+    /// but returns at least one block.
     pub(super) fn take_unwritten(
         &self,
         puts: impl RangeBounds<u64>,
@@ -476,14 +476,14 @@ impl Index {
             .collect()
     }
 
-    /// The oldest block that waits to be written behind a backlog.
+    /// The oldest unwritten block whose log has a backlog.
     pub(super) fn next_of_backlog(&self) -> Option<ToWrite> {
         let put = *self.backlog.first()?;
         self.take_unwritten(put..=put, None, 0).pop()
     }
 
-    /// Records where a block was written. If it was dropped or replaced meanwhile, nothing refers to these bytes.
-    /// One behind a backlog is cached only if the store `is_read`.
+    /// Records where a block was written. If it was dropped or replaced meanwhile, the bytes are garbage. A backlog
+    /// block is cached only if `is_read`, that is, if the store has had recent reads.
     pub(super) fn written(
         &mut self,
         written: &ToWrite,
@@ -531,7 +531,7 @@ impl Index {
         }
     }
 
-    /// Takes the sealed segments in which nothing is live.
+    /// Removes and returns the sealed segments that have no live blocks.
     pub(super) fn take_empty(&mut self) -> Vec<Segment> {
         let empty: Vec<_> = self
             .segments

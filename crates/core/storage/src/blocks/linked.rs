@@ -26,11 +26,11 @@ use crate::log::location::{Location, LogFile};
 use crate::log::{LogEntry, Origin, decrypt_entry};
 use crate::seal::Seal;
 
-/// Each span costs a read, so a more scattered block is copied.
+/// Maximum number of spans. Each costs a read, so a more fragmented block is copied instead.
 const SPANS_MAX: usize = 32;
-/// An encrypted entry is read and decrypted whole, so the blocks of a larger one are copied.
+/// An encrypted entry must be read and decrypted as a whole, so the payloads of a larger one are copied instead.
 const ENCRYPTED_ENTRY_BYTES_MAX: u32 = 2 << 20;
-/// Consecutive blocks usually share an entry.
+/// Capacity of the cache of decrypted entries. Consecutive blocks usually share an entry.
 const DECRYPTED_ENTRIES_MAX: usize = 8;
 
 /// The stored form of a linked block.

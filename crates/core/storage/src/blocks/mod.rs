@@ -1,16 +1,17 @@
-//! Payload blocks: immutable runs of one log's records, in memory at first, in segment files later.
+//! The block store. A block is an immutable sequence of one log's records, held in memory at first and in a segment
+//! file later.
 //!
-//! `put` costs no I/O; a writer thread moves blocks to disk when too many bytes are only in memory, or when
-//! a checkpoint asks with `sync_partition`. A block that is dropped before that never touches the disk.
-//! Written blocks stay in a cache until others need the room. A block behind a backlog will live long: it is written
-//! at once, and cached only while somebody reads (ADR 56).
+//! `put` does no I/O. A writer thread writes blocks to disk when too many bytes are only in memory, or when a
+//! checkpoint calls `sync_partition`. A block that is dropped before then is never written. Written blocks stay in an
+//! LRU cache. A block whose log has a backlog is likely to live long, so it is written immediately, and cached only if
+//! there are readers (ADR 56).
 //!
-//! There is no index on disk: opening reads the headers of all blocks and skips their payloads. Which blocks are
-//! still needed is not stored here: the checkpoint names them, and `retain` drops the rest after recovery. Reading
-//! a damaged block gives [`BlockError::Corrupt`], so that the caller can fetch it from a peer and `put` it again.
+//! There is no index on disk: startup reads the headers of all blocks and skips their payloads. The store does not
+//! record which blocks are still needed. The checkpoint lists them, and `retain` drops the rest after recovery. Reading
+//! a corrupt block returns [`BlockError::Corrupt`], so that the caller can fetch it from a peer and `put` it again.
 //!
-//! One mutex guards the index and is never held during I/O. Calls that read or wait say so: an async
-//! caller takes them to a blocking thread.
+//! One mutex guards the index, and is never held during I/O. Methods that block are documented as such, and async
+//! callers must run them on a blocking thread.
 
 mod block;
 mod format;
@@ -77,24 +78,24 @@ pub enum BlockError {
         /// The position.
         position: u64,
     },
-    /// What the disk gave back is not what was written.
+    /// The data read from disk differs from what was written.
     #[error("block {id:?} in {path} is damaged: {reason}")]
     Corrupt {
         /// The block.
         id: BlockId,
         /// The segment file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the corruption.
         reason: String,
     },
-    /// The operating system could not read it.
+    /// The operating system failed to read the block.
     #[error("block {id:?} in {path}: {source}")]
     Io {
         /// The block.
         id: BlockId,
         /// The segment file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
@@ -106,34 +107,34 @@ impl BlockError {
     }
 }
 
-/// How blocks are kept.
+/// Options of a [`BlockStore`].
 #[derive(Clone)]
 pub struct BlockOptions {
-    /// Bytes of blocks that may be in memory only. Above it the oldest are written.
+    /// Maximum bytes of blocks that are only in memory. Above this, the oldest are written.
     pub unwritten_bytes: usize,
-    /// A log that has so many blocks is a backlog.
+    /// A log with this many blocks counts as having a backlog.
     pub backlog_blocks: usize,
-    /// Bytes of written blocks that stay in memory.
+    /// Capacity of the cache of written blocks, in bytes.
     pub cache_bytes: usize,
-    /// Size of a segment file, in bytes. A block may make it a little longer.
+    /// Target size of a segment file, in bytes. The last write may exceed it.
     pub segment_bytes: u64,
-    /// How long a segment is sparse before its last blocks are copied out of it. Every segment of a backlog that is
-    /// consumed, or that expires, is sparse shortly before it is empty.
+    /// How long a segment must be sparse before it is compacted. The delay avoids wasted work, because every segment of
+    /// a backlog that is being consumed or expiring is briefly sparse before it becomes empty.
     pub copy_delay: Duration,
-    /// Segment files that stay open for reading.
+    /// Maximum number of segment files that stay open for reading.
     pub open_files_max: usize,
-    /// What to do when a write or a sync has failed.
+    /// Called when a write or a sync fails.
     pub fatal: FatalHook,
     /// The disk that holds the files.
     pub disk: Arc<dyn Disk>,
-    /// Who writes. With [`Work::OnCall`], a call that waits for a sync does the work itself.
+    /// Which thread writes. With [`WorkMode::Manual`], a call that waits for a sync does the work itself.
     pub work: Work,
-    /// What the payloads are encrypted with, if they are.
+    /// The cipher for payloads, if encryption is enabled.
     pub seal: Option<Arc<Seal>>,
 }
 
 impl BlockOptions {
-    /// The defaults, encrypted with `seal` if there is one.
+    /// The default options with the given cipher.
     pub fn sealed_with(seal: Option<Arc<Seal>>) -> Self {
         Self {
             seal,
@@ -146,7 +147,7 @@ impl Default for BlockOptions {
     fn default() -> Self {
         Self {
             unwritten_bytes: 64 << 20,
-            // Some 8 MiB: more than consumers who keep up have in flight.
+            // About 8 MiB, which is more than is in flight for consumers that keep up.
             backlog_blocks: 32,
             cache_bytes: 128 << 20,
             segment_bytes: 64 << 20,
@@ -164,7 +165,7 @@ impl Default for BlockOptions {
 pub struct BlockStore {
     shared: Arc<Shared>,
     writer: Option<JoinHandle<()>>,
-    /// The writer, if it has no thread.
+    /// The writer, in manual mode.
     on_call: Option<Mutex<Writer>>,
 }
 
@@ -172,7 +173,7 @@ struct Shared {
     dir: PathBuf,
     options: BlockOptions,
     index: Mutex<Index>,
-    /// There is something for the writer to do.
+    /// Signalled when the writer has work.
     work: Condvar,
     stats: BlockStats,
     decrypted: EntryCache,
@@ -196,7 +197,7 @@ impl Shared {
 }
 
 impl BlockStore {
-    /// Opens the blocks in `dir`, which must exist, and finds what is in its segments.
+    /// Opens the store in `dir`, which must exist, and scans its segments.
     pub fn open(dir: &Path, options: BlockOptions) -> io::Result<Self> {
         let open_files = OpenFiles::new(options.disk.clone(), options.open_files_max);
         let (index, damaged) = scan::scan(dir, &open_files, options.seal.as_deref(), options.work)?;
@@ -234,7 +235,7 @@ impl BlockStore {
         }
     }
 
-    /// With [`Work::OnCall`]: does one piece of the writer's work. False if there is none.
+    /// With [`WorkMode::Manual`]: runs one job of the writer. Returns false if there is none.
     pub fn work(&self) -> bool {
         let Some(writer) = &self.on_call else {
             return false;
@@ -243,8 +244,8 @@ impl BlockStore {
         writer.do_next_job()
     }
 
-    /// Takes a block, or replaces one. It is readable at once and durable after the next sync; until then
-    /// a crash brings back the one that it replaces. Records must be in rising order of position. No I/O.
+    /// Adds or replaces a block. It is readable immediately and durable after the next sync; until then, a crash
+    /// restores the previous version. Records must be sorted by position. No I/O.
     pub fn put(&self, id: BlockId, records: Vec<(u64, Bytes)>) {
         self.put_logged(id, records, Vec::new());
     }
@@ -271,8 +272,8 @@ impl BlockStore {
         self.shared.index().stored(id)
     }
 
-    /// Replaces a block with some of its records. Does nothing if the block is gone, or pinned for an older state that may
-    /// need the others. The old copy is released by the next sync.
+    /// Replaces a block with a subset of its records. Does nothing if the block was dropped, or is pinned for an older
+    /// state that may need the other records. The next sync releases the old version.
     pub fn shrink(&self, id: BlockId, records: Vec<(u64, Bytes)>) {
         // A slice would retain the old block's memory.
         let records = records
@@ -291,8 +292,8 @@ impl BlockStore {
         self.shared.release(index);
     }
 
-    /// Drops a block. No I/O. Its segment may be deleted at once: a block that the last checkpoint names
-    /// should be dropped when the next one is durable, unless it can be missed after a crash.
+    /// Drops a block. No I/O. Its segment may be deleted immediately, so a block that the last checkpoint refers to
+    /// should be dropped only once the next checkpoint is durable, unless losing it in a crash is acceptable.
     pub fn drop_block(&self, id: BlockId) {
         let mut index = self.shared.index();
         if index.drop_block(id) {
@@ -331,7 +332,8 @@ impl BlockStore {
         self.shared.index().partitions()
     }
 
-    /// Drops the blocks of a partition that are not in `keep`: what no checkpoint names, after recovery.
+    /// Drops the blocks of a partition that are not in `live`. After recovery, this removes those that no checkpoint
+    /// refers to.
     pub fn retain(&self, partition: PartitionId, keep: &BTreeSet<BlockId>) {
         let mut index = self.shared.index();
         for id in index.ids(partition) {
@@ -360,8 +362,7 @@ impl BlockStore {
         find(&records, position).ok_or(BlockError::NoRecord { id, position })
     }
 
-    /// All records of a block. Blocks the thread while it is read, if it is not in memory; callers who ask meanwhile
-    /// share that read.
+    /// All records of a block. Blocks the thread during a disk read. Concurrent callers share one read.
     pub fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
         loop {
             if let Some(records) = self.try_read_block(id)? {
@@ -370,7 +371,8 @@ impl BlockStore {
         }
     }
 
-    /// Returns `None` if the block was moved or dropped during the read, which then says nothing about its bytes.
+    /// Returns `None` if the block was moved or dropped during the read, because a failure then does not indicate
+    /// corruption.
     fn try_read_block(&self, id: BlockId) -> Result<Option<BlockRecords>, BlockError> {
         let found = self.shared.index().find(id);
         let (put, place, turn) = match found {
@@ -403,8 +405,8 @@ impl BlockStore {
         Ok(Some(records))
     }
 
-    /// Keeps blocks readable until the guard is dropped, even if they are dropped meanwhile. Blocks that
-    /// are not there are left out.
+    /// Pins blocks, so that they stay readable until the guard is dropped, even if they are dropped meanwhile. Missing
+    /// blocks are ignored.
     pub fn pin(&self, ids: &[BlockId]) -> PinGuard {
         let pinned = self.shared.index().pin(ids);
         PinGuard {
@@ -413,12 +415,12 @@ impl BlockStore {
         }
     }
 
-    /// Returns when every block that the partition has now is on disk. Blocks the thread.
+    /// Makes every current block of the partition durable. Blocks the thread.
     pub fn sync_partition(&self, partition: PartitionId) -> io::Result<()> {
         self.sync(Some(partition))
     }
 
-    /// Returns when every block that is there now is on disk. Blocks the thread.
+    /// Makes every current block durable. Blocks the thread.
     pub fn sync_all(&self) -> io::Result<()> {
         self.sync(None)
     }
@@ -433,8 +435,8 @@ impl BlockStore {
             .map_err(|_| io::Error::other("the block writer has stopped"))?
     }
 
-    /// Bytes that are in memory only. A caller that adds faster than the disk takes should slow down when
-    /// this is well beyond [`BlockOptions::unwritten_bytes`].
+    /// Bytes that are only in memory. A caller that outpaces the disk should slow down when this is well above
+    /// [`BlockOptions::unwritten_bytes`].
     pub fn unwritten_bytes(&self) -> usize {
         self.shared.index().unwritten_bytes()
     }
@@ -449,7 +451,8 @@ impl BlockStore {
         self.shared.index().headroom = headroom;
     }
 
-    /// Finds the linked files that the Raft log has deleted. Only compacting those frees space at once. Blocks the thread.
+    /// Finds the linked files that the Raft log has deleted. Only compacting those frees space immediately. Blocks the
+    /// thread.
     pub fn find_released_files(&self) {
         let shared = self.shared.index().shared_files();
         for (number, path) in shared {
@@ -461,14 +464,14 @@ impl BlockStore {
         }
     }
 
-    /// What the store counts.
+    /// The store's counters and gauges.
     pub fn stats(&self) -> &BlockStats {
         &self.shared.stats
     }
 }
 
 impl Drop for BlockStore {
-    /// Ends the writer. Blocks that were never written are lost here, but the log still has their records.
+    /// Stops the writer. Unwritten blocks are discarded, but the log still has their records.
     fn drop(&mut self) {
         self.shared.index().close();
         self.shared.work.notify_all();
@@ -496,7 +499,7 @@ pub struct PinGuard {
 }
 
 impl PinGuard {
-    /// The blocks that are kept.
+    /// The IDs of the pinned blocks.
     pub fn ids(&self) -> &[BlockId] {
         &self.pinned
     }

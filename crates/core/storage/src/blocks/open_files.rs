@@ -28,7 +28,7 @@ struct Entry {
 }
 
 impl State {
-    /// Returns false if every file is being read.
+    /// Closes the least recently used idle file. Returns false if every file is being read.
     fn evict(&mut self) -> bool {
         let idle = self.files.iter().filter(|(_, entry)| entry.readers == 0);
         let oldest = idle.min_by_key(|(_, entry)| entry.last_use);

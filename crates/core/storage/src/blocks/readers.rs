@@ -1,17 +1,18 @@
-//! Whether a cache is of use to blocks that are being written.
+//! Predicts from recent reads whether newly written blocks are worth caching.
 //!
-//! The store's own is if anybody reads blocks. The page cache is if a consumer lags by more than the store's holds, and that shows in
-//! reads of the files. A backlog that nobody reads would only take one fresh page after the other. See ADR 54 and 56.
+//! The store's own cache helps if any blocks are being read. The page cache helps only if a consumer lags by more than
+//! the store's cache holds, which shows up as disk reads. Caching a backlog that is not being read would only churn
+//! pages. See ADR 54 and 56.
 
-/// Segments that stay cached after the last read, for consumers that pause.
+/// Number of segments that are still cached after the last read, for consumers that pause.
 const SEGMENTS_CACHED: u64 = 8;
 
-/// What the writer knows of those who read.
+/// Tracks whether there were reads recently, measured in bytes written since.
 pub(super) struct Readers {
     cached_bytes_max: u64,
-    /// How many blocks had been read at the last call.
+    /// The read count at the last call.
     reads: u64,
-    /// What may still be written and stay cached without another read.
+    /// Bytes that can still be written and cached without another read.
     bytes_left: u64,
 }
 
@@ -24,7 +25,7 @@ impl Readers {
         }
     }
 
-    /// Whether somebody is likely to read the `bytes` that were written since the last call. `reads` counts from the start.
+    /// Whether the `bytes` written since the last call are likely to be read. `reads` is the total since startup.
     pub(super) fn are_behind(&mut self, bytes: u64, reads: u64) -> bool {
         if std::mem::replace(&mut self.reads, reads) != reads {
             self.bytes_left = self.cached_bytes_max;

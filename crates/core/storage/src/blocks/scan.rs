@@ -1,8 +1,8 @@
 //! Reads segment files: all headers at start, and single blocks later.
 //!
-//! Opening trusts headers (they have a checksum of their own) and leaves payloads unread, except if there are
-//! several copies of a block: a crash in the middle of copying leaves the old copy and perhaps half of the new
-//! one, so the newest copy that verifies is taken.
+//! The scan trusts headers, which have their own checksum, and does not read payloads unless a block has several
+//! versions. A crash during compaction can leave the old version and a partial new one, so the newest version that
+//! verifies is used.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,10 +18,10 @@ use super::{BlockError, BlockId, BlockRecords};
 use crate::Work;
 use crate::seal::Seal;
 
-/// Bytes read at once while looking for the next block behind a damaged header.
+/// Bytes per read while searching for the next block after a corrupt header.
 const RESYNC_BYTES: usize = 1 << 20;
-/// Segments that are scanned side by side. Only a header tells where the next one is, so a file has one small read under way at a
-/// time, and a disk answers many such reads nearly as soon as one.
+/// Maximum number of segments scanned in parallel. Each header gives the offset of the next, so a file has only one
+/// small read in flight, and a disk serves many such reads almost as fast as one.
 pub(super) const SCANNERS_MAX: usize = 16;
 const SUFFIX: &str = ".blocks";
 const LOG_SUFFIX: &str = ".payloads";
@@ -45,17 +45,17 @@ fn parse_file_name(name: &str) -> Option<(u64, u64, bool)> {
     Some((hex(number)?, hex(salt)?, name.ends_with(LOG_SUFFIX)))
 }
 
-/// A segment, and what a scan has found in it.
+/// The result of scanning one segment.
 struct Scanned {
     number: u64,
     file: Arc<SegmentFile>,
     size: u64,
     places: Vec<Place>,
-    /// Places that were skipped.
+    /// Number of corrupt regions that were skipped.
     damaged: u64,
 }
 
-/// Finds the blocks of a directory, and counts the damaged places that it had to skip.
+/// Builds the index of the blocks in a directory. Also returns the number of corrupt regions that were skipped.
 pub(super) fn scan(
     dir: &Path,
     open_files: &Arc<OpenFiles>,
@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_segment_s_name_holds_its_number_and_salt() {
+    fn segment_file_name_round_trips_number_and_salt() {
         let name = file_name(10, u64::MAX, false);
         assert_eq!(name, "000000000000000a-ffffffffffffffff.blocks");
         assert_eq!(parse_file_name(&name), Some((10, u64::MAX, false)));

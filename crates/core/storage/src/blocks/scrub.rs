@@ -44,7 +44,7 @@ impl BlockStore {
     /// Ends a sequence of verifications, and evicts its files from the page cache. Blocks the thread.
     pub fn finish_scrub(&self, reader: ScrubReader) {
         for path in reader.files {
-            // A failure only costs memory.
+            // A failure only wastes page cache.
             let _ = self.evict(&path);
         }
     }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_to_a_header_or_payload_is_found_although_the_block_is_cached() {
+    fn scrub_detects_corruption_of_a_cached_block() {
         for byte in [20, 90] {
             let dir = tempfile::tempdir().unwrap();
             let (store, path) = written(dir.path(), BlockOptions::default());
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_file_is_damage_unless_its_block_is_dropped() {
+    fn deleted_file_is_corruption_unless_block_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let (store, path) = written(dir.path(), BlockOptions::default());
         fs::remove_file(path).unwrap();
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn an_io_error_is_not_damage() {
+    fn io_error_is_not_reported_as_corruption() {
         let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(1));
         let options = BlockOptions {
             disk: disk.clone(),

@@ -1,4 +1,4 @@
-//! A segment file, and the place of a block in one. The index keeps them; the scan and the writer make them.
+//! Segment files, and the locations of blocks in them. The scan and the writer create them, and the index stores them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +13,7 @@ use super::format::Header;
 use super::open_files::OpenFiles;
 use crate::disk::DiskFile;
 
-/// A block on disk.
+/// Where a block is stored on disk.
 #[derive(Clone)]
 pub(super) struct Place {
     pub(super) segment: u64,
@@ -70,16 +70,16 @@ impl SegmentFile {
     }
 }
 
-/// A segment, as the index sees it.
+/// The index's record of a segment.
 pub(super) struct Segment {
     pub(super) file: Arc<SegmentFile>,
     /// Bytes of the file.
     pub(super) bytes: u64,
     /// Bytes of the blocks that can still be read.
     pub(super) live_bytes: u64,
-    /// By offset: an old and a new copy of one block may be in one segment. In a log file, by sequence.
+    /// The live blocks by offset, because two versions of a block can be in one segment. In a log file, by sequence.
     pub(super) live: BTreeMap<u64, BlockId>,
-    /// Whether nothing more is written to it.
+    /// Whether the segment is closed to appends.
     pub(super) sealed: bool,
     /// The key in `live` of a block that could not be moved. Compaction continues when that block is replaced or dropped.
     pub(super) blocked_by: Option<u64>,

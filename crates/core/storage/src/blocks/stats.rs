@@ -1,4 +1,4 @@
-//! What the block store counts. Read by the metrics endpoint, at any time, without a lock.
+//! The metrics of the block store. They can be read at any time without a lock.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -15,11 +15,11 @@ pub struct BlockStats {
     pub segments: AtomicU64,
     /// Bytes of the segment files.
     pub disk_bytes: AtomicU64,
-    /// Bytes of blocks in them that can still be read.
+    /// Bytes of live blocks in the segment files.
     pub live_bytes: AtomicU64,
-    /// Blocks that were written, copies included.
+    /// Blocks written, including by compaction.
     pub written_blocks: AtomicU64,
-    /// Bytes that were written, copies included.
+    /// Bytes written, including by compaction.
     pub written_bytes: AtomicU64,
     /// Blocks that were copied out of sparse segments.
     pub copied_blocks: AtomicU64,
@@ -33,7 +33,7 @@ pub struct BlockStats {
     pub misses: AtomicU64,
     /// Reads that found the block damaged.
     pub corrupt: AtomicU64,
-    /// Places in segment files that opening had to skip: torn tails and damaged headers.
+    /// Regions of segment files that the startup scan skipped: torn tails and corrupt headers.
     pub damaged_regions: AtomicU64,
 }
 

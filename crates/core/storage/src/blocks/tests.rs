@@ -1,4 +1,4 @@
-//! The block store on a real disk: what callers see, before and after closing.
+//! Tests of the block store's API on a real disk, before and after a restart.
 
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
@@ -39,7 +39,7 @@ pub(super) fn records(first: u64, len: usize) -> Vec<(u64, Bytes)> {
 }
 
 #[test]
-fn a_block_is_readable_at_once_and_after_a_restart() {
+fn block_is_readable_immediately_and_after_sync_and_restart() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     store.put(id(P1, 100), records(100, 50));
@@ -70,7 +70,7 @@ fn a_block_is_readable_at_once_and_after_a_restart() {
 }
 
 #[test]
-fn a_block_that_is_dropped_early_costs_no_write() {
+fn block_dropped_before_sync_is_never_written() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     for first in 0..1_000 {
@@ -84,7 +84,7 @@ fn a_block_that_is_dropped_early_costs_no_write() {
 }
 
 #[test]
-fn beyond_the_budgets_blocks_are_written_and_leave_memory() {
+fn blocks_beyond_memory_budget_are_written_and_evicted() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     for first in 0..100 {
@@ -103,7 +103,7 @@ fn beyond_the_budgets_blocks_are_written_and_leave_memory() {
 }
 
 #[test]
-fn a_sync_of_one_partition_leaves_the_other_in_memory() {
+fn partition_sync_does_not_write_other_partitions() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     store.put(id(P1, 1), records(1, 10));
@@ -115,7 +115,7 @@ fn a_sync_of_one_partition_leaves_the_other_in_memory() {
 }
 
 #[test]
-fn empty_segments_go_and_sparse_ones_are_copied() {
+fn empty_segments_are_deleted_and_sparse_ones_compacted() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     for first in 0..200 {
@@ -126,7 +126,7 @@ fn empty_segments_go_and_sparse_ones_are_copied() {
     for first in (0..200).filter(|first| first % 10 != 0) {
         store.drop_block(id(P1, first));
     }
-    // Each sync waits for the writer, which then looks for the next segment to copy.
+    // Each sync waits for the writer, which then selects the next segment to compact.
     for _ in 0..1_000 {
         store.sync_all().unwrap();
         if store.stats().disk_bytes.load(Relaxed) < full / 3 {
@@ -165,7 +165,7 @@ fn backlog(dir: &Path, copy_delay: Duration, work: Work) -> BlockStore {
 }
 
 #[test]
-fn a_backlog_that_is_consumed_within_the_delay_is_not_copied() {
+fn backlog_consumed_within_the_delay_is_not_compacted() {
     let copied = |copy_delay| {
         let dir = tempfile::tempdir().unwrap();
         let store = backlog(dir.path(), copy_delay, Work::OnCall);
@@ -181,13 +181,13 @@ fn a_backlog_that_is_consumed_within_the_delay_is_not_copied() {
 }
 
 #[test]
-fn a_store_at_rest_copies_once_the_delay_is_over() {
+fn idle_store_compacts_after_the_delay() {
     let dir = tempfile::tempdir().unwrap();
     let store = backlog(dir.path(), Duration::from_millis(200), Work::OnThreads);
     for first in (0..200).filter(|first| first % 10 != 0) {
         store.drop_block(id(P1, first));
     }
-    // Nothing announces the writer's work, and a call of the store might wake it.
+    // Polls the directory, because nothing signals compaction and calling the store might wake the writer.
     let deadline = Instant::now() + Duration::from_secs(60);
     while std::fs::read_dir(dir.path()).unwrap().count() > 5 {
         assert!(Instant::now() < deadline, "sparse segments are left");
@@ -196,7 +196,7 @@ fn a_store_at_rest_copies_once_the_delay_is_over() {
 }
 
 #[test]
-fn a_pinned_block_outlives_its_drop() {
+fn pinned_block_stays_readable_after_drop() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     for written in [false, true] {
@@ -221,7 +221,7 @@ fn a_pinned_block_outlives_its_drop() {
 }
 
 #[test]
-fn a_replaced_block_is_the_newer_one_after_a_restart() {
+fn replaced_block_has_newer_version_after_restart() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     store.put(id(P1, 1), records(1, 10));
@@ -236,7 +236,7 @@ fn a_replaced_block_is_the_newer_one_after_a_restart() {
 }
 
 #[test]
-fn the_size_of_a_log_follows_puts_drops_and_restarts() {
+fn log_size_tracks_puts_drops_and_restarts() {
     let (dir, partition) = (tempfile::tempdir().unwrap(), PartitionId(1));
     let block = |log, first| BlockId {
         partition,

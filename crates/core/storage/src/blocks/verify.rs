@@ -1,5 +1,5 @@
-//! Reads every block of a directory and checks it, without a store and without writing anything. For
-//! `levada doctor`, on a directory that no process uses.
+//! Verifies every block of a directory offline, without writing anything. Used by `levada doctor` on a directory that
+//! is not in use.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,16 +16,16 @@ use crate::Work;
 use crate::disk::RealDisk;
 use crate::seal::Seal;
 
-/// What a directory of blocks holds.
+/// The result of verifying a directory of blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VerifiedBlocks {
-    /// Blocks that are whole.
+    /// Blocks that passed verification.
     pub whole: BTreeSet<BlockId>,
-    /// Blocks that are not, with what is wrong.
+    /// Blocks that failed verification, each with the reason.
     pub damaged: Vec<(BlockId, String)>,
 }
 
-/// Reads and checks all blocks of a directory. Blocks the thread for as long as reading every file takes.
+/// Reads and verifies all blocks of a directory. Blocks the thread until every file has been read.
 pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
     let open_files = OpenFiles::new(Arc::new(RealDisk), Budget::current().cached_files);
     let (mut index, _) = scan::scan(dir, &open_files, seal, Work::OnThreads)?;
@@ -60,7 +60,7 @@ mod tests {
     use crate::{BlockOptions, BlockStore};
 
     #[test]
-    fn a_flipped_bit_is_found_and_the_rest_is_whole() {
+    fn flipped_bit_damages_only_its_own_block() {
         let dir = tempfile::tempdir().unwrap();
         let store = BlockStore::open(dir.path(), BlockOptions::default()).unwrap();
         let id = |first| BlockId {

@@ -1,9 +1,8 @@
-//! The block writer: one thread that moves blocks to segment files, deletes empty segments, and copies the
-//! last blocks out of sparse ones.
+//! The block writer: one thread that writes blocks to segment files, deletes empty segments, and compacts sparse ones.
 //!
-//! It serves, in this order: callers that wait for a sync, empty segments, blocks beyond the budget, blocks behind a backlog,
-//! sparse segments. A write or a sync that fails calls the fatal hook. A file is deleted or truncated only after the blocks that
-//! were copied out of it are synced, and what is synced leaves the page cache unless somebody reads (`readers`).
+//! Its priorities are, in order: sync requests, empty segments, blocks beyond the memory budget, backlog blocks, and
+//! sparse segments. A failed write or sync calls the fatal hook. A file is deleted or truncated only after the blocks
+//! copied out of it are synced. Synced data is evicted from the page cache unless it is likely to be read (`readers`).
 
 mod compaction;
 mod links;
@@ -24,30 +23,30 @@ use crate::disk::{DiskFile, sync_dir};
 
 /// Bytes of one write.
 const WRITE_BYTES: usize = 1 << 20;
-/// Written bytes are synced from so many on. The log shares the disk, and its next sync waits behind them (ADR 55).
+/// The writer syncs after this many bytes. The Raft log shares the disk, and its next sync waits behind them (ADR 55).
 const SYNC_BYTES: u64 = 1 << 20;
-/// The same while the writer falls behind: a disk whose syncs are slow takes more bytes in fewer of them.
+/// The sync threshold while the writer is behind. Fewer, larger syncs give more throughput on a disk with slow syncs.
 const SYNC_BYTES_BEHIND: u64 = 8 << 20;
 /// The writer is behind when unwritten blocks exceed their budget by the budget divided by this.
 const BEHIND_DIVISOR: usize = 4;
 /// When unwritten blocks exceed their budget, they are written until they take only the budget divided by this.
 const BUDGET_LEFT_DIVISOR: usize = 2;
-/// How often a writer at rest looks for a sparse segment whose delay is over.
+/// How often an idle writer checks for a sparse segment whose compaction delay has passed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Writer {
     shared: Arc<Shared>,
     /// [`WRITE_BYTES`], or less if segments are smaller.
     write_bytes: usize,
-    /// The requests for syncs that are being served.
+    /// The sync requests in progress.
     waiting: Vec<SyncRequest>,
     current: Option<Current>,
     /// Segments with bytes that are not synced.
     dirty: BTreeMap<u64, Arc<dyn DiskFile>>,
     unsynced_bytes: u64,
-    /// Of blocks, wherever they are.
+    /// Tracks all reads of blocks.
     readers: Readers,
-    /// Of blocks that are not in memory.
+    /// Tracks the reads that missed the cache.
     file_readers: Readers,
     next_segment: u64,
     /// False if the file system has rejected a hard link.
@@ -109,7 +108,7 @@ fn wait(shared: &Shared) -> Job {
     }
 }
 
-/// Calls the fatal hook, and only then answers the callers that wait: they must not act on the error before it.
+/// Calls the fatal hook, and only then fails the waiting callers, so that they cannot act on the error first.
 fn fail(shared: &Shared, e: &io::Error, waiting: Vec<SyncRequest>) {
     (shared.options.fatal)(&format!("writing blocks failed: {e}"));
     let more = {
@@ -124,7 +123,7 @@ fn fail(shared: &Shared, e: &io::Error, waiting: Vec<SyncRequest>) {
 
 fn answer(requests: Vec<SyncRequest>, result: impl Fn() -> io::Result<()>) {
     for request in requests {
-        // A caller waits without a limit, so it is there unless its thread has died.
+        // The caller waits without a timeout, so this fails only if its thread has died.
         let _gone = request.done.send(result());
     }
 }
@@ -153,7 +152,7 @@ impl Writer {
         }
     }
 
-    /// Works until the store is closed.
+    /// Runs jobs until the store is closed.
     pub(super) fn run(mut self) {
         loop {
             let job = wait(&self.shared);
@@ -163,7 +162,7 @@ impl Writer {
         }
     }
 
-    /// Does one job. False if there is none, or if the writer has ended.
+    /// Runs one job. Returns false if there is none, or if the writer has stopped.
     pub(super) fn do_next_job(&mut self) -> bool {
         let job = next_job(&mut self.shared.index(), &self.shared);
         job.is_some_and(|job| self.serve(job))
@@ -201,7 +200,7 @@ impl Writer {
         result
     }
 
-    /// Writes every block that a request names and that was there when it was made.
+    /// Writes every block that the request covers and that existed when it was made.
     fn write_all(&mut self, request: &SyncRequest) -> io::Result<()> {
         let mut from = 0;
         loop {
@@ -223,7 +222,7 @@ impl Writer {
         loop {
             let chunk = {
                 let index = self.shared.index();
-                // Callers that wait for a sync go first.
+                // Sync requests take priority.
                 if index.unwritten_bytes() <= left || !index.syncs.is_empty() || index.closed {
                     return Ok(());
                 }
@@ -281,7 +280,7 @@ impl Writer {
         }
         handle.write_at(&self.buffer, begin)?;
         let written = self.buffer.len() as u64;
-        // A block of unusual size must not leave the buffer large for ever.
+        // An unusually large block must not leave the buffer large permanently.
         self.buffer.shrink_to(2 * WRITE_BYTES);
         self.dirty.insert(number, handle);
         self.unsynced_bytes += written;
@@ -329,8 +328,8 @@ impl Writer {
         index.publish(stats);
     }
 
-    /// The segment to write to, and the offset in it. After a start it is a new one, as the end of an old one may be
-    /// torn.
+    /// The segment to write to, and the offset in it. A restart always starts a new segment, because the end of the old
+    /// one may be torn.
     fn segment(&mut self) -> io::Result<Current> {
         if let Some(current) = &self.current {
             return Ok(current.clone());

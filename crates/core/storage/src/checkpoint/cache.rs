@@ -5,7 +5,7 @@
 
 use sled::{IVec, Tree};
 
-/// With one access for this many scanned bytes, at most 64 MiB wait for their eviction.
+/// With one extra access per this many scanned bytes, at most 64 MiB await eviction.
 const BYTES_PER_ACCESS: usize = 4 << 10;
 
 /// Like [`Tree::scan_prefix`], with the additional lookups that make sled evict pages.

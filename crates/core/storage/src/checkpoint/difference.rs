@@ -1,9 +1,9 @@
-//! What a save must write: the rows that a generation lacks, in batches that sled can hold.
+//! Computes the rows that a save must change in a generation, and writes them in bounded batches.
 //!
-//! sled keeps a batch in memory, many times over: a million rows in one batch took ten gigabytes, and longer than a
-//! thousand batches of a thousand. But only a single batch is atomic. So a save that needs several first removes the
-//! generation's manifest: until the new manifest is written the generation counts as missing, and the other one is
-//! whole.
+//! sled needs many times a batch's size in memory: a million rows in one batch took ten gigabytes, and longer than a
+//! thousand batches of a thousand. But only a single batch is atomic. A save that needs several therefore first removes
+//! the generation's manifest. Until the new manifest is written, that generation counts as missing, and the other one
+//! is intact.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -15,14 +15,14 @@ use sled::{Batch, Db, IVec, Tree};
 use super::row::{self, MANIFEST_KEY, ROW_PREFIX};
 use super::{SaveReport, cache};
 
-/// Rows of one batch.
+/// Maximum number of rows in one batch.
 const BATCH_ROWS_MAX: usize = 1_000;
-/// Bytes of the rows of one batch; a row may go beyond it.
+/// Target size of one batch in bytes. The last row may exceed it.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 pub(super) type Row = (Bytes, Bytes);
 
-/// The rows in order of their keys. Of several with one key only the last is kept.
+/// Sorts the rows by key. Of several rows with the same key, only the last is retained.
 pub(super) fn in_order(rows: &[Row]) -> Cow<'_, [Row]> {
     if rows.is_sorted_by(|a, b| a.0 < b.0) {
         return Cow::Borrowed(rows);
@@ -31,18 +31,18 @@ pub(super) fn in_order(rows: &[Row]) -> Cow<'_, [Row]> {
     Cow::Owned(by_key.into_iter().collect())
 }
 
-/// What must be changed in a tree so that it holds exactly the rows of a save.
+/// The changes that make a tree hold exactly the rows of a save.
 #[derive(Debug, Default)]
 pub(super) struct Difference {
     /// Positions of the rows that are new or have changed.
     changed: Vec<usize>,
-    /// Keys as sled has them.
+    /// The sled keys of the rows to remove.
     removed: Vec<IVec>,
     unchanged: usize,
 }
 
 impl Difference {
-    /// Compares a tree with rows that are in order of their keys.
+    /// Compares a tree with rows that are sorted by key.
     pub(super) fn between(tree: &Tree, rows: &[Row]) -> sled::Result<Self> {
         let mut difference = Self::default();
         let mut at = 0;
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_rows_with_one_key_the_later_counts() {
+    fn later_row_wins_for_duplicate_key() {
         let ordered = rows(&[("a", "1"), ("b", "2")]);
         assert!(matches!(in_order(&ordered), Cow::Borrowed(_)));
         let mixed = rows(&[("b", "0"), ("c", "1"), ("a", "1"), ("b", "2"), ("b", "3")]);

@@ -1,14 +1,14 @@
 //! Checkpoints: the last two consistent sets of metadata rows of each partition, in sled.
 //!
-//! A save overwrites the older of a partition's two generations, ends with a manifest, and is flushed before it
-//! returns. The changed rows are written as one atomic batch, unless they are too many. A load takes the newest
-//! generation of which every checksum fits, else the one before. So neither a crash in the middle of a save nor one bad
-//! row costs more than a longer replay of the log. The newest generation is the one with the highest applied entry, not
-//! the one that was saved last: a checkpoint that was captured earlier may be saved later.
+//! A save overwrites the older of a partition's two generations, writes a manifest last, and flushes before it returns.
+//! The changed rows are written as one atomic batch, unless there are too many. A load uses the newest generation if
+//! all its checksums match, and otherwise the previous one. A crash during a save, or one corrupt row, therefore costs
+//! only a longer log replay. The newest generation is the one with the highest applied index, not the one saved last,
+//! because a checkpoint captured earlier may be saved later.
 //!
-//! sled is beta software: everything that it returns is checked, and a panic in any call is caught. After one the store
-//! reports that it is unusable, and the node can set the directory aside and be filled by its peers (see ADR 3). All
-//! calls block the thread: an async caller makes them on a blocking thread.
+//! sled is beta software, so everything that it returns is verified, and a panic in any call is caught. After a panic
+//! the store reports that it is unusable, and the node can set its directory aside and replicate from its peers (ADR
+//! 3). All methods block the thread, so async callers must run them on a blocking thread.
 
 mod cache;
 mod difference;
@@ -40,19 +40,19 @@ use sync::DirectorySync;
 
 use crate::seal::{Seal, SealError};
 
-/// Memory for sled's pages. Nothing on a request's path reads them.
+/// Size of sled's page cache. No client request reads from it.
 const SLED_CACHE_BYTES: u64 = 32 << 20;
 const GENERATIONS: [u8; 2] = *b"AB";
 const TREE_PREFIX: u8 = b'p';
 
-/// How long to wait for sled's threads to release a store that was closed in this process: they finish what they are
-/// writing, and closing doesn't wait for them. Another process can't have it open, see `identity`.
+/// How long to wait for sled's threads to release a store that this process has closed. They finish their writes after
+/// the close returns. No other process can have the store open; see `identity`.
 const STILL_CLOSING_MAX: Duration = Duration::from_secs(5);
-/// Pause between two checks whether they have released it.
+/// Interval between checks whether sled has released the store.
 const STILL_CLOSING_PAUSE: Duration = Duration::from_millis(2);
 
-/// Waits until the store in `dir` is not open any more, up to [`STILL_CLOSING_MAX`]. After that, opening it gives
-/// sled's own error.
+/// Waits up to [`CLOSE_TIMEOUT`] until the store in `dir` is closed. After the timeout, opening it fails with sled's
+/// own error.
 fn wait_until_closed(dir: &Path) -> io::Result<()> {
     let file = match File::open(dir.join("db")) {
         Ok(file) => file,
@@ -71,23 +71,23 @@ fn wait_until_closed(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// What a checkpoint holds besides its rows.
+/// The metadata of a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointMeta {
-    /// The last entry of the log that is contained in the rows.
+    /// Index of the last log entry that the rows include.
     pub applied_index: u64,
-    /// Anything else that belongs to it, in a format of the caller's.
+    /// Additional metadata, in a format chosen by the caller.
     pub opaque: Bytes,
 }
 
 /// Which of the two generations a checkpoint was loaded from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Generation {
-    /// The newest.
+    /// The newest generation.
     Newest,
-    /// The one before, because the newest is damaged.
+    /// The previous generation, because the newest is damaged.
     Previous {
-        /// What is wrong with the newest.
+        /// Why the newest generation was rejected.
         reason: String,
     },
 }
@@ -95,20 +95,20 @@ pub enum Generation {
 /// A checkpoint that was verified completely.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// What it holds besides its rows.
+    /// The checkpoint's metadata.
     pub meta: CheckpointMeta,
-    /// Its rows, in the order of their keys.
+    /// The checkpoint's rows, sorted by key.
     pub rows: Vec<(Bytes, Bytes)>,
     /// The generation that it was loaded from.
     pub generation: Generation,
 }
 
-/// What a save had to change.
+/// The row counts of one save.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SaveReport {
     /// Rows that were new or had changed since this generation was last written.
     pub written: usize,
-    /// Rows that had not changed since.
+    /// Rows that were unchanged.
     pub unchanged: usize,
     /// Rows that were deleted.
     pub removed: usize,
@@ -124,7 +124,7 @@ pub enum CheckpointError {
     Unusable {
         /// The directory.
         path: PathBuf,
-        /// What sled said.
+        /// sled's error message.
         reason: String,
     },
     /// The operating system has reported an error. The stored data may be intact.
@@ -135,7 +135,7 @@ pub enum CheckpointError {
         /// The system's error.
         reason: String,
     },
-    /// The newest checkpoint ends before the log begins.
+    /// There is a gap between the newest checkpoint and the start of the log.
     #[error(
         "the latest checkpoint of partition {partition} is missing: the stored checkpoint ends at entry {applied_index}, but the Raft log starts at entry {floor}; the partition must be replicated from another node or restored from a backup"
     )]
@@ -147,14 +147,14 @@ pub enum CheckpointError {
         /// The first entry that the log can hold.
         floor: u64,
     },
-    /// There are checkpoints of the partition, and none of them is whole.
+    /// The partition has checkpoints, but none is intact.
     #[error(
         "partition {partition} has no intact checkpoint ({reason}); the partition must be replicated from another node or restored from a backup"
     )]
     Damaged {
         /// The partition.
         partition: PartitionId,
-        /// What is wrong with each generation.
+        /// Why each generation was rejected.
         reason: String,
     },
 }
@@ -177,23 +177,24 @@ impl CheckpointError {
 /// The checkpoints of all partitions of a node.
 pub struct CheckpointStore {
     path: PathBuf,
-    /// `None` after sled has failed, as its answers can't be trusted any more.
+    /// `None` after sled has failed, because its results can no longer be trusted.
     db: RwLock<Option<Db>>,
     failure: Mutex<String>,
-    /// One save at a time: they share one disk, and sled.
+    /// Serializes saves, which share one disk and one database.
     saving: Mutex<()>,
     /// Held while the directory for a temporary copy is in use.
     scratch: Mutex<()>,
     files: Mutex<DirectorySync>,
-    /// What rows are encrypted with, if they are. Manifests are not: they hold numbers and members' addresses.
+    /// The cipher for rows, if encryption is enabled. Manifests are not encrypted: they hold only numbers and member
+    /// addresses.
     seal: Option<Arc<Seal>>,
-    /// Tree names of the generations that were found damaged. A save overwrites such a one before a whole one.
+    /// Tree names of the generations found to be damaged. A save overwrites these before an intact one.
     damaged: Mutex<BTreeSet<IVec>>,
     /// The newest generation that was loaded or saved for each partition. A verification must find it on the disk.
     newest: Mutex<BTreeMap<PartitionId, Age>>,
 }
 
-/// Orders generations: the newer one is the greater.
+/// Orders generations. The newer one compares greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Age {
     applied_index: u64,
@@ -210,21 +211,21 @@ impl Age {
 }
 
 impl CheckpointStore {
-    /// Opens the checkpoints in `dir`, and makes it if it is absent.
+    /// Opens the checkpoints in `dir`, creating it if necessary.
     pub fn open(dir: &Path) -> Result<Self, CheckpointError> {
         let config = sled::Config::new()
             .path(dir)
             .cache_capacity(SLED_CACHE_BYTES)
-            // Saves flush by themselves; an idle node has nothing to flush.
+            // Each save flushes explicitly, so no periodic flush is needed.
             .flush_every_ms(None);
         let unusable = |reason| CheckpointError::of_sled(dir, reason);
         // sled's recovery discards everything after a file that it fails to open.
         levada_descriptors::check_available().map_err(|e| unusable(e.to_string()))?;
         wait_until_closed(dir).map_err(|e| unusable(e.to_string()))?;
-        // When sled recovers, it stores how far its file reaches. That must not be more than is durable.
+        // During recovery sled records the length of its file, which must not exceed what is durable.
         let mut files = DirectorySync::new(dir);
         files.sync().map_err(|e| unusable(e.to_string()))?;
-        // While it recovers, sled asserts things that a damaged file can make false.
+        // A corrupt file can trigger assertions in sled's recovery.
         let db = catch_unwind(AssertUnwindSafe(|| config.open()))
             .map_err(|panic| unusable(crate::fatal::panic_text(&*panic)))?
             .map_err(|e| unusable(e.to_string()))?;
@@ -243,14 +244,14 @@ impl CheckpointStore {
         })
     }
 
-    /// Encrypts rows from now on, and takes those that are there for encrypted.
+    /// Sets the cipher for rows. Existing rows must have been encrypted with the same cipher.
     #[must_use]
     pub fn sealed_with(mut self, seal: Option<Arc<Seal>>) -> Self {
         self.seal = seal;
         self
     }
 
-    /// The rows as they are stored.
+    /// Encrypts the rows, if encryption is enabled, and sorts them by stored key.
     fn stored<'a>(&self, partition: PartitionId, rows: &'a [Row]) -> Cow<'a, [Row]> {
         let Some(seal) = &self.seal else {
             return in_order(rows);
@@ -260,7 +261,7 @@ impl CheckpointStore {
         Cow::Owned(in_order(&sealed).into_owned())
     }
 
-    /// The rows as they were saved, in the order of their keys.
+    /// Decrypts stored rows, if encryption is enabled. The result is sorted by key.
     fn restored(&self, partition: PartitionId, rows: Vec<Row>) -> Result<Vec<Row>, SealError> {
         let Some(seal) = &self.seal else {
             return Ok(rows);
@@ -272,9 +273,8 @@ impl CheckpointStore {
         Ok(rows)
     }
 
-    /// Saves a checkpoint and makes it durable, unless there is a newer one. The rows are all that the checkpoint
-    /// holds; of two rows with one key the later counts. sled may never evict values above 7 KiB
-    /// from its cache.
+    /// Saves a checkpoint durably, unless a newer one exists. `rows` is the complete content; for a duplicate key, the
+    /// later row wins. sled may never evict values above 7 KiB from its cache.
     pub fn save(
         &self,
         partition: PartitionId,
@@ -311,7 +311,7 @@ impl CheckpointStore {
         })
     }
 
-    /// The newest checkpoint that is whole, or nothing if the partition has none.
+    /// Loads the newest intact checkpoint. Returns `None` if the partition has no checkpoint.
     pub fn load(&self, partition: PartitionId) -> Result<Option<Checkpoint>, CheckpointError> {
         // The database must not be replaced while its trees are in use.
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
@@ -372,8 +372,8 @@ impl CheckpointStore {
         })
     }
 
-    /// As [`Self::load`], but an error if entries are missing between the checkpoint and the log, which holds nothing
-    /// below `floor`. sled can silently open with an older state, see ADR 3.
+    /// Like [`Self::load`], but fails if entries are missing between the checkpoint and `floor`, the start of the log.
+    /// sled can silently open with an older state (ADR 3).
     pub fn load_reaching(
         &self,
         partition: PartitionId,
@@ -405,7 +405,7 @@ impl CheckpointStore {
         })
     }
 
-    /// The partitions that have a checkpoint, whole or not.
+    /// The partitions that have a checkpoint, intact or not.
     pub fn partitions(&self) -> Result<Vec<PartitionId>, CheckpointError> {
         self.guard(|db| {
             let mut partitions = BTreeSet::new();
@@ -421,7 +421,7 @@ impl CheckpointStore {
         })
     }
 
-    /// Bytes that the directory takes.
+    /// The size of the directory in bytes.
     pub fn disk_bytes(&self) -> Result<u64, CheckpointError> {
         self.guard(Db::size_on_disk)
     }
@@ -434,7 +434,7 @@ impl CheckpointStore {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How new a generation is. One that is damaged counts as empty, and is overwritten first.
+    /// How recent a generation is. A damaged one counts as empty, so it is overwritten first.
     fn age(&self, tree: &Tree) -> sled::Result<Option<Age>> {
         if self.damaged().contains(&tree.name()) {
             return Ok(None);
@@ -452,7 +452,7 @@ impl CheckpointStore {
         Ok(())
     }
 
-    /// Calls sled. After an error or a panic the store is closed for good.
+    /// Calls sled. An error or a panic closes the store permanently.
     fn guard<T>(&self, call: impl FnOnce(&Db) -> sled::Result<T>) -> Result<T, CheckpointError> {
         let unusable = |reason| CheckpointError::of_sled(&self.path, reason);
         let reason = {
@@ -509,7 +509,7 @@ fn open_trees(db: &Db, partition: PartitionId) -> sled::Result<[Tree; 2]> {
     Ok([open(GENERATIONS[0])?, open(GENERATIONS[1])?])
 }
 
-/// All rows of a generation, or what is wrong with them.
+/// Reads all rows of a generation. The inner error describes any corruption.
 fn read_rows(tree: &Tree, manifest: &Manifest) -> sled::Result<Result<Vec<Row>, String>> {
     let mut rows = Vec::new();
     let checked = visit_rows(tree, manifest, &mut |row| {

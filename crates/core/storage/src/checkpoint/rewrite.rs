@@ -16,19 +16,19 @@ use super::{CheckpointError, CheckpointStore, cache, wait_until_closed};
 use crate::Space;
 use crate::disk::{remove_dir, sync_dir};
 
-/// The size of the blobs and of the main file below which a copy is not worth the time.
+/// Sizes of the blobs and of the main file below which a rewrite is not worthwhile.
 const BLOB_BYTES_MIN: u64 = 4 << 20;
 const FILE_BYTES_MIN: u64 = 64 << 20;
 /// The size of the whole database below which it is not rewritten while it is in use.
 const OPEN_BYTES_MIN: u64 = 32 << 20;
 /// The main file is normally up to this many times as large as its rows.
 const AMPLIFICATION_MAX: u64 = 8;
-/// Rows are copied at some tens of MiB per second, and must not delay a start for long.
+/// Rows are copied at a few tens of MiB per second, and must not delay startup for long.
 const COPIED_BYTES_MAX: u64 = 256 << 20;
 
 impl CheckpointStore {
-    /// Like [`Self::open`], but first rewrites a database that has a corrupt generation or is mostly unused space.
-    /// A failure of that is only logged.
+    /// Like [`Self::open`], but first rewrites a database that has a corrupt generation or is mostly unused space. A
+    /// failed rewrite is only logged.
     pub fn open_and_reclaim(dir: &Path) -> Result<Self, CheckpointError> {
         let (store, copy) = (Self::open(dir)?, scratch_dir(dir));
         let copied = remove_dir(&copy).and_then(|()| store.copy_if_needed(&copy));
@@ -121,7 +121,7 @@ impl CheckpointStore {
     }
 }
 
-/// The directory for a temporary copy of the database in `dir`. A start removes it.
+/// The directory for a temporary copy of the database in `dir`. It is removed at startup.
 pub(crate) fn scratch_dir(dir: &Path) -> PathBuf {
     dir.with_extension("rewrite")
 }
@@ -157,7 +157,7 @@ mod tests {
     use crate::checkpoint::CheckpointMeta;
 
     #[test]
-    fn an_open_store_releases_its_unused_space() {
+    fn reclaim_releases_unused_space_of_an_open_store() {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("checkpoints");
         let store = CheckpointStore::open(&dir).unwrap();

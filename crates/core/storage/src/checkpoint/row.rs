@@ -6,8 +6,8 @@
 //!                                         count u64, CRC32C over all rows u32, opaque }
 //! ```
 //!
-//! Numbers are little endian. sled has checksums of its own; these make sure that it returns exactly the rows
-//! that this crate stored, all of them, and of one save.
+//! Numbers are little endian. sled has its own checksums; these verify in addition that it returns exactly the rows of
+//! one save, and all of them.
 
 use bytes::Bytes;
 
@@ -19,10 +19,10 @@ const VERSION: u32 = 1;
 const CRC_LEN: usize = 4;
 const MANIFEST_LEN: usize = CRC_LEN + 4 + 8 + 8 + 8 + 4;
 
-/// What one generation holds, and which save wrote it.
+/// Describes the rows of one generation, and the save that wrote them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Manifest {
-    /// Rises with every save of the partition.
+    /// Increases with every save of the partition.
     pub(super) save: u64,
     pub(super) meta: CheckpointMeta,
     pub(super) count: u64,
@@ -107,7 +107,7 @@ pub(super) fn encode_value(key: &[u8], value: &[u8]) -> Vec<u8> {
     [&row_crc(key, value).to_le_bytes(), value].concat()
 }
 
-/// Whether the stored value is the one that a row with this key and value has.
+/// Whether `stored` is the encoding of this key and value.
 pub(super) fn same_value(stored: &[u8], key: &[u8], value: &[u8]) -> bool {
     stored
         .split_first_chunk::<CRC_LEN>()
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_manifest_comes_back_or_is_refused() {
+    fn manifest_round_trips_and_rejects_corruption() {
         let manifest = Manifest {
             save: 3,
             meta: CheckpointMeta {
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_belongs_to_its_key() {
+    fn row_checksum_covers_key_and_value() {
         let value = encode_value(b"key", b"value");
         assert_eq!(
             decode(&encode_key(b"key"), &value),

@@ -23,7 +23,7 @@ use crate::Space;
 use crate::disk::{Disk as _, RealDisk, remove_dir};
 use crate::fatal::panic_text;
 
-/// Bytes between two calls of a [`Throttle`], and of one sync. The log's syncs wait behind larger ones.
+/// Bytes copied per [`Throttle`] call and per sync. Larger syncs would delay those of the Raft log.
 const CHUNK_BYTES: usize = 256 << 10;
 /// sled's cache for the copy, whose pages are read once.
 const COPY_CACHE_BYTES: u64 = 1 << 20;
@@ -34,7 +34,7 @@ pub type Throttle<'a> = dyn Fn(u64) -> io::Result<()> + 'a;
 pub type Capture<'a> = dyn Fn(PartitionId) -> io::Result<(CheckpointMeta, Vec<Row>)> + 'a;
 
 impl CheckpointStore {
-    /// Rereads the database from the disk, and describes its damage, if any. An error says nothing about the data.
+    /// Rereads the database from the disk, and describes its damage, if any. An error does not imply damage.
     ///
     /// Fails if a temporary copy would leave less than `reserve_bytes` free.
     pub fn verify(
@@ -208,7 +208,7 @@ fn find_damage(
         Ok(Err(error)) => Some(error.to_string()),
         Err(panic) => Some(panic_text(&*panic)),
     };
-    // sled's recovery takes a file that it cannot open for the end of its data.
+    // sled's recovery treats a file that it cannot open as the end of its data, so rule out a lack of descriptors.
     if damage.is_some() {
         let _files = [File::open(copy)?, File::open(copy)?];
     }

@@ -1,4 +1,4 @@
-//! Checkpoints on a real disk, whole and damaged.
+//! Tests of checkpoints on a real disk, intact and damaged.
 
 use super::*;
 
@@ -23,7 +23,7 @@ fn rows(range: std::ops::Range<u32>, version: u32) -> Vec<(Bytes, Bytes)> {
 }
 
 #[test]
-fn a_save_comes_back_after_closing() {
+fn saved_checkpoint_loads_after_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     assert_eq!(store.load(P).unwrap(), None);
@@ -38,7 +38,7 @@ fn a_save_comes_back_after_closing() {
 }
 
 #[test]
-fn a_save_writes_only_what_its_generation_lacks() {
+fn save_writes_only_changed_rows() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     let report = |written, unchanged, removed| SaveReport {
@@ -65,7 +65,7 @@ fn a_save_writes_only_what_its_generation_lacks() {
 }
 
 #[test]
-fn partitions_are_apart_and_can_be_removed() {
+fn removing_a_partition_does_not_affect_others() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     let other = PartitionId(u32::MAX);
@@ -78,7 +78,7 @@ fn partitions_are_apart_and_can_be_removed() {
     assert_eq!(store.load(other).unwrap().unwrap().rows, []);
 }
 
-/// Changes rows behind the store's back, as a fault of sled would.
+/// Modifies a generation directly, to simulate a fault in sled.
 fn tamper(store: &CheckpointStore, generation: u8, change: impl Fn(&Tree)) {
     let db = store.db.read().unwrap();
     change(
@@ -90,7 +90,7 @@ fn tamper(store: &CheckpointStore, generation: u8, change: impl Fn(&Tree)) {
 }
 
 #[test]
-fn the_previous_generation_stands_in_for_a_damaged_one() {
+fn load_falls_back_to_previous_generation_if_newest_is_damaged() {
     type Damage = fn(&Tree);
     let damages: [Damage; 5] = [
         |tree| drop(tree.remove(row::encode_key(b"key 000003")).unwrap()),
@@ -126,7 +126,7 @@ fn the_previous_generation_stands_in_for_a_damaged_one() {
 }
 
 #[test]
-fn garbage_files_are_an_error_in_words() {
+fn opening_garbage_files_returns_unusable() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("checkpoints");
     drop(CheckpointStore::open(&dir).unwrap());
@@ -137,7 +137,7 @@ fn garbage_files_are_an_error_in_words() {
 }
 
 #[test]
-fn a_panic_below_closes_the_store_and_not_the_process() {
+fn sled_panic_closes_the_store_without_aborting() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(1), &rows(0..3, 1)).unwrap();
@@ -153,7 +153,7 @@ fn a_panic_below_closes_the_store_and_not_the_process() {
 }
 
 #[test]
-fn damage_in_sleds_own_files_never_gives_other_rows() {
+fn corrupt_sled_files_never_yield_wrong_rows() {
     let root = tempfile::tempdir().unwrap();
     let good = root.path().join("good");
     let store = CheckpointStore::open(&good).unwrap();
@@ -207,7 +207,7 @@ fn damage_in_sleds_own_files_never_gives_other_rows() {
                 reverted += usize::from(save < 7);
             }
         }
-        // The log was purged up to the sixth save, so an older checkpoint is refused.
+        // The log was purged up to the sixth save, so an older checkpoint is rejected.
         if let Ok(found) = store.load_reaching(P, 7) {
             assert!(found.is_some_and(|found| found.meta.applied_index >= 6));
         }
@@ -216,7 +216,7 @@ fn damage_in_sleds_own_files_never_gives_other_rows() {
 }
 
 #[test]
-fn a_checkpoint_must_reach_the_log() {
+fn gap_between_checkpoint_and_log_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     assert_eq!(store.load_reaching(P, 1).unwrap(), None);
@@ -236,7 +236,7 @@ fn a_checkpoint_must_reach_the_log() {
 }
 
 #[test]
-fn what_is_too_much_for_one_batch_leaves_the_other_generation_whole() {
+fn interrupted_multi_batch_save_leaves_other_generation_intact() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(1), &rows(0..2_500, 1)).unwrap();
@@ -258,7 +258,7 @@ fn what_is_too_much_for_one_batch_leaves_the_other_generation_whole() {
     let store = CheckpointStore::open(dir.path()).unwrap();
     let loaded = store.load(P).unwrap().unwrap();
     assert_eq!((loaded.meta, loaded.rows), (meta(2), rows(0..2_500, 2)));
-    // The next save continues in the generation that was begun.
+    // The next save resumes in the partially written generation.
     let report = store.save(P, meta(3), &rows_of_third).unwrap();
     assert!(report.unchanged >= 1_000, "{report:?}");
     drop(store);
@@ -268,11 +268,11 @@ fn what_is_too_much_for_one_batch_leaves_the_other_generation_whole() {
 }
 
 #[test]
-fn a_store_whose_threads_are_still_writing_is_waited_for() {
+fn open_waits_for_sled_to_release_its_lock() {
     let dir = tempfile::tempdir().unwrap();
     drop(CheckpointStore::open(dir.path()).unwrap());
     wait_until_closed(dir.path()).unwrap();
-    // As one of sled's threads holds it after the store was dropped.
+    // Simulates a sled thread that still holds the lock after the store was dropped.
     let held = File::open(dir.path().join("db")).unwrap();
     held.try_lock().unwrap();
     std::thread::scope(|scope| {
@@ -289,7 +289,7 @@ fn a_store_whose_threads_are_still_writing_is_waited_for() {
 }
 
 #[test]
-fn what_was_captured_before_a_newer_one_and_saved_after_it_is_no_step_back() {
+fn saving_an_older_checkpoint_after_a_newer_one_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(40), &rows(0..9, 1)).unwrap();
@@ -305,9 +305,9 @@ fn what_was_captured_before_a_newer_one_and_saved_after_it_is_no_step_back() {
     assert_eq!(store.load(P).unwrap().unwrap().meta, meta(40));
 }
 
-/// Two generations of which the later save is the older checkpoint, as earlier versions could leave them.
+/// Earlier versions could save an older checkpoint after a newer one.
 #[test]
-fn the_last_entry_decides_which_generation_is_the_newest() {
+fn applied_index_determines_the_newest_generation() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(51), &rows(0..9, 1)).unwrap();
@@ -329,9 +329,9 @@ fn the_last_entry_decides_which_generation_is_the_newest() {
     assert_eq!(store.load(P).unwrap().unwrap().meta, meta(101));
 }
 
-/// Otherwise a crash in the middle of that save would leave no whole generation.
+/// Otherwise a crash during that save would leave no intact generation.
 #[test]
-fn the_damaged_generation_is_written_before_the_whole_one() {
+fn save_overwrites_the_damaged_generation_first() {
     let dir = tempfile::tempdir().unwrap();
     let store = CheckpointStore::open(dir.path()).unwrap();
     store.save(P, meta(1), &rows(0..10, 1)).unwrap();

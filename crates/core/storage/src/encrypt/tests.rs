@@ -1,4 +1,4 @@
-//! A directory is encrypted in place, whenever it is cut off.
+//! Tests of encrypting a data directory in place, including interruptions.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ fn log_options(seal: Option<&Arc<Seal>>) -> LogOptions {
     }
 }
 
-/// Something in each of the stores.
+/// Writes test data to each store.
 fn fill(dir: &DataDir) {
     let seal = dir.seal();
     let log = LogStore::open(&dir.log_path(), log_options(seal)).unwrap();
@@ -76,7 +76,7 @@ fn fill(dir: &DataDir) {
         .unwrap();
 }
 
-/// Finds it again.
+/// Asserts that the stores contain the data from `fill`.
 fn check(dir: &DataDir) {
     let seal = dir.seal();
     let log = LogStore::open(&dir.log_path(), log_options(seal)).unwrap();
@@ -102,7 +102,7 @@ fn check(dir: &DataDir) {
     assert_eq!(found.rows.len(), 2);
 }
 
-/// Whether a file below a directory shows some bytes.
+/// Whether any file under `dir` contains the given bytes.
 fn shows(dir: &Path, what: &[u8]) -> bool {
     std::fs::read_dir(dir).unwrap().flatten().any(|entry| {
         let path = entry.path();
@@ -117,7 +117,7 @@ fn shows(dir: &Path, what: &[u8]) -> bool {
 }
 
 #[test]
-fn a_new_directory_is_encrypted_from_the_first_byte() {
+fn new_directory_never_contains_plaintext() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(Some(&keys(1, None))).unwrap();
@@ -127,13 +127,13 @@ fn a_new_directory_is_encrypted_from_the_first_byte() {
 }
 
 #[test]
-fn what_is_there_is_encrypted_in_place_even_if_that_is_cut_off() {
+fn existing_data_is_encrypted_in_place_despite_interruptions() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(None).unwrap();
     fill(&data);
     assert!(shows(dir.path(), SECRET));
-    // Cut off while copies are made: the old are good.
+    // Interrupted while the copies are written: the originals remain valid.
     let parts = DataDir::parts(dir.path());
     let reported = std::cell::RefCell::new(Vec::new());
     let progress = |percent: usize| reported.borrow_mut().push(percent);
@@ -152,7 +152,7 @@ fn what_is_there_is_encrypted_in_place_even_if_that_is_cut_off() {
     data.unlock(Some(&keys(1, None))).unwrap();
     check(&data);
     assert!(!shows(dir.path(), SECRET) && !shows(dir.path(), b"a name"));
-    // Cut off while copies are put in their place: the rest is.
+    // Interrupted while the copies are installed: the next start installs the rest.
     std::fs::create_dir(dir.path().join(WORK_DIR)).unwrap();
     std::fs::rename(&parts[2], dir.path().join(WORK_DIR).join("checkpoints")).unwrap();
     drop(data);
@@ -162,7 +162,7 @@ fn what_is_there_is_encrypted_in_place_even_if_that_is_cut_off() {
 }
 
 #[test]
-fn another_master_key_takes_the_place_of_the_first() {
+fn master_key_rotation_rewraps_the_data_key() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(Some(&keys(1, None))).unwrap();

@@ -1,4 +1,4 @@
-//! A data directory: which node it belongs to, who may read it, and what becomes of a damaged one.
+//! Tests of the data directory: node identity, file permissions, and setting damaged data aside.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use super::*;
 
 #[test]
-fn an_id_is_made_once() {
+fn node_id_is_stable_across_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");
     let first = DataDir::open(&path).unwrap();
@@ -18,7 +18,7 @@ fn an_id_is_made_once() {
 }
 
 #[test]
-fn two_processes_never_share_one() {
+fn second_open_fails_while_directory_is_locked() {
     let dir = tempfile::tempdir().unwrap();
     let first = DataDir::open(dir.path()).unwrap();
     let error = DataDir::open(dir.path()).unwrap_err();
@@ -28,7 +28,7 @@ fn two_processes_never_share_one() {
 }
 
 #[test]
-fn a_look_from_outside_changes_nothing() {
+fn peek_does_not_create_or_lock_the_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");
     assert!(DataDir::peek(&path).unwrap().is_none());
@@ -44,7 +44,7 @@ fn a_look_from_outside_changes_nothing() {
 }
 
 #[test]
-fn the_cluster_is_kept_and_never_changes() {
+fn cluster_id_is_persisted_and_cannot_change() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.set_cluster(7, "a,b,c").unwrap();
@@ -68,7 +68,7 @@ fn the_cluster_is_kept_and_never_changes() {
 }
 
 #[test]
-fn what_is_not_ours_is_refused_in_words() {
+fn newer_damaged_or_foreign_directory_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join(NODE_FILE);
     let refused = |text: &str| {
@@ -97,7 +97,7 @@ fn what_is_not_ours_is_refused_in_words() {
 }
 
 #[test]
-fn an_emptied_directory_is_that_of_another_node() {
+fn emptied_directory_gets_a_new_node_id() {
     let dir = tempfile::tempdir().unwrap();
     let mut data = DataDir::open(dir.path()).unwrap();
     data.set_cluster(7, "a").unwrap();
@@ -114,14 +114,14 @@ fn an_emptied_directory_is_that_of_another_node() {
 }
 
 #[test]
-fn a_first_start_that_was_cut_off_can_be_repeated() {
+fn open_succeeds_after_interrupted_first_start() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("node.tmp"), "{\"form").unwrap();
     std::fs::write(dir.path().join(LOCK_FILE), "").unwrap();
     DataDir::open(dir.path()).unwrap();
 }
 
-/// Makes a data directory with files of a node, and with some that are not its own.
+/// Creates a data directory with a node's files, and some files that belong to no node.
 fn used(path: &Path) -> NodeId {
     let mut data = DataDir::open(path).unwrap();
     data.set_cluster(7, "a").unwrap();
@@ -137,7 +137,7 @@ fn used(path: &Path) -> NodeId {
     data.node_id()
 }
 
-/// Checks that the directory belongs to a new node, and that all that the old one kept was set aside.
+/// Asserts that the directory belongs to a new node, and that all of the old node's data was set aside.
 fn expect_set_aside(path: &Path, was: NodeId, aside: &Path) {
     let new = DataDir::open(path).unwrap();
     assert_ne!(new.node_id(), was);
@@ -156,7 +156,7 @@ fn expect_set_aside(path: &Path, was: NodeId, aside: &Path) {
 }
 
 #[test]
-fn what_is_set_aside_stays_in_the_directory_which_is_a_newcomers() {
+fn set_aside_moves_data_to_subdirectory_and_creates_new_node() {
     let dir = tempfile::tempdir().unwrap();
     for n in 1..3 {
         let was = used(dir.path());
@@ -166,9 +166,9 @@ fn what_is_set_aside_stays_in_the_directory_which_is_a_newcomers() {
     }
 }
 
-/// The process can end before each of the steps; the order of the directory's entries is the file system's.
+/// The process can crash before any step, and the file system determines the order of the entries.
 #[test]
-fn a_start_goes_on_with_what_was_being_set_aside() {
+fn open_resumes_an_interrupted_set_aside() {
     const PARTS: [&str; 5] = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, "notes"];
     for moved in 0..=PARTS.len() + 1 {
         let dir = tempfile::tempdir().unwrap();
@@ -192,7 +192,7 @@ fn a_start_goes_on_with_what_was_being_set_aside() {
 }
 
 #[test]
-fn what_was_not_begun_leaves_the_node_as_it_is() {
+fn set_aside_that_fails_to_start_leaves_the_node_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let was = used(dir.path());
     std::fs::create_dir(dir.path().join("set-aside")).unwrap();
@@ -211,7 +211,7 @@ fn what_was_not_begun_leaves_the_node_as_it_is() {
 }
 
 #[test]
-fn a_directory_and_what_is_in_it_are_for_its_user_only() {
+fn data_directory_is_accessible_only_to_its_owner() {
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");
@@ -222,7 +222,7 @@ fn a_directory_and_what_is_in_it_are_for_its_user_only() {
         assert_eq!(parts.map(|part| mode(&part)), [0o700; 3]);
     };
     everything();
-    // The modes that version 0.1.0 gave.
+    // The modes that version 0.1.0 used.
     for (name, old) in [
         ("", 0o755),
         (LOG_DIR, 0o755),

@@ -1,11 +1,11 @@
-//! Writes a file from front to back past the page cache (`O_DIRECT`).
+//! Writes a file sequentially with direct I/O (`O_DIRECT`), bypassing the page cache.
 //!
-//! The log is synced at once and seldom read, so the kernel's copy of it only costs: a fresh page, a copy and a write-back for each
-//! 4 KiB. The disk takes whole pages from memory that is aligned to them. So the page in which the last write ended is written again,
-//! as the kernel would, and the page in which this one ends is filled with zeros. See ADR 47.
+//! The log is synced immediately and rarely read, so the page cache only adds cost: an allocation, a copy and a
+//! write-back per 4 KiB. Direct I/O needs whole pages in aligned memory. Each write therefore rewrites the page in
+//! which the previous one ended, as the kernel would, and pads its last page with zeros. See ADR 47.
 //!
-//! The first write to a page of a new file changes the file system's own records, which the sync must then write too. So a small write
-//! takes zeros along, and those that follow it find their pages written.
+//! The first write to a preallocated page changes file system metadata, which the sync must write too. A small write
+//! therefore also zeroes the pages ahead of it, so that the following writes avoid that cost.
 
 use std::io;
 use std::path::Path;
@@ -13,31 +13,31 @@ use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile};
 
-/// A multiple of the sectors of disks, and the block of most file systems.
+/// A multiple of common sector sizes, and the block size of most file systems.
 const PAGE_BYTES: usize = 4_096;
-/// Limit of one write to the disk, and of the memory that an appender keeps.
+/// Maximum size of one disk write, which also bounds the appender's buffer.
 const WRITE_BYTES_MAX: usize = 2 << 20;
-/// The zeros that a small write to new pages takes along.
+/// Bytes that a small write to unwritten pages zeroes ahead of itself.
 const AHEAD_BYTES: usize = 512 << 10;
-/// Larger writes are too few to make up for writing each page twice.
+/// Larger writes do not zero ahead, because the saving would not offset writing each page twice.
 const SMALL_BYTES_MAX: usize = AHEAD_BYTES / 8;
 
 /// The writer of one file.
 pub(super) struct Appender {
     file: Arc<dyn DiskFile>,
-    /// The same file past the cache, if its file system can do that.
+    /// The same file opened for direct I/O, if the file system supports it.
     direct: Option<Arc<dyn DiskFile>>,
     pages: Pages,
-    /// Where the last write ended. `pages` begins with what stands before it in that page.
+    /// The end offset of the last write. `pages` starts with the bytes that precede it in its page.
     end: Option<u64>,
-    /// The file is at least so long.
+    /// A lower bound of the file's size.
     size: u64,
-    /// From here on the file was allocated and never written. None in a recycled file.
+    /// The offset from which the file is preallocated but unwritten. `None` in a recycled file.
     unwritten: Option<u64>,
 }
 
 impl Appender {
-    /// Of `file`, which is open at `path`.
+    /// Creates an appender for `file`, which is open at `path`.
     pub(super) fn new(disk: &dyn Disk, path: &Path, file: Arc<dyn DiskFile>) -> Self {
         Self {
             file,
@@ -49,15 +49,16 @@ impl Appender {
         }
     }
 
-    /// Writes `bytes` at `offset`, behind which nothing of value stands: what follows them may become zeros. The file grows
-    /// by no more than they need. They are not durable before [`DiskFile::sync`].
+    /// Writes `bytes` at `offset`. Data after them may be overwritten with zeros. The file grows only as far as `bytes`
+    /// require. The write is not durable before [`DiskFile::sync`].
     pub(super) fn write_at(&mut self, mut bytes: &[u8], mut offset: u64) -> io::Result<()> {
         if self.direct.is_none() {
             return self.file.write_at(bytes, offset);
         }
         while !bytes.is_empty() {
             let in_page = (offset % PAGE_BYTES as u64) as usize;
-            // Only the kernel knows what somebody else has written to this page.
+            // The start of this page is unknown unless this appender wrote it, so the write may have to use the page
+            // cache.
             let knows_page = self.end.take() == Some(offset) || in_page == 0;
             let until = if knows_page {
                 WRITE_BYTES_MAX
@@ -73,19 +74,19 @@ impl Appender {
         Ok(())
     }
 
-    /// Makes the file, which ends at `offset`, longer by `len` zeros.
+    /// Extends the file, which ends at `offset`, by `len` zeros.
     pub(super) fn allocate(&mut self, offset: u64, len: u64) -> io::Result<()> {
         self.unwritten.get_or_insert(offset);
         self.file.allocate(offset, len)
     }
 
-    /// Cuts the file to `len` bytes.
+    /// Truncates the file to `len` bytes.
     pub(super) fn truncate(&mut self, len: u64) -> io::Result<()> {
         (self.end, self.size, self.unwritten) = (None, 0, None);
         self.file.truncate(len)
     }
 
-    /// False if the file system cannot.
+    /// Writes with direct I/O. Returns false if the file system does not support it.
     fn write_direct(&mut self, bytes: &[u8], offset: u64) -> io::Result<bool> {
         let Some(direct) = &self.direct else {
             return Ok(false);
@@ -108,7 +109,8 @@ impl Appender {
         pages[before..len].copy_from_slice(bytes);
         pages[len..].fill(0);
         let whole = len - len % PAGE_BYTES;
-        // Zeros that made a file longer would be taken for damage, and only the cache can write a part of a page.
+        // Padding that extends the file would be mistaken for corruption, and only a buffered write can cover a partial
+        // page.
         let (direct_part, cached_part) = if padded_end <= self.size {
             (&*pages, &[][..])
         } else {
@@ -116,7 +118,7 @@ impl Appender {
         };
         if !direct_part.is_empty() {
             match direct.write_at(direct_part, first) {
-                // A file system that wants larger pages says so only now.
+                // A file system that requires a larger alignment reports that only on the write.
                 Err(e) if e.kind() == io::ErrorKind::InvalidInput => {
                     self.direct = None;
                     return Ok(false);
@@ -133,16 +135,16 @@ impl Appender {
     }
 }
 
-/// Memory that begins at a page.
+/// A page-aligned buffer.
 #[derive(Default)]
 struct Pages {
     memory: Vec<u8>,
-    /// Where in `memory` the first page begins.
+    /// The offset of the first page in `memory`.
     start: usize,
 }
 
 impl Pages {
-    /// The first page keeps its content when the memory grows.
+    /// Returns a buffer of `len` bytes. The first page retains its contents when the buffer grows.
     fn of_len(&mut self, len: usize) -> &mut [u8] {
         if self.memory.len() < self.start + len {
             let mut memory = vec![0; len.next_power_of_two() + PAGE_BYTES];

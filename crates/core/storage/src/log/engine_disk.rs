@@ -1,4 +1,4 @@
-//! Puts our [`Disk`] below raft-engine, so that one set of faults reaches log and blocks.
+//! Implements raft-engine's file system on [`Disk`], so that fault injection covers both the log and the blocks.
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use super::location::{LogFile, LogFiles};
 use super::rewrite::SyncedLength;
 use crate::disk::{Disk, DiskFile};
 
-/// raft-engine's file system on top of ours.
+/// Adapts a [`Disk`] to raft-engine's `FileSystem`.
 pub(super) struct EngineDisk {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) synced: Arc<SyncedLength>,
@@ -41,7 +41,7 @@ pub(super) struct EngineFile {
     writable: bool,
     /// The end of the last write.
     written: AtomicU64,
-    /// The first read that failed.
+    /// The error of the first read that failed.
     read_error: OnceLock<String>,
     /// For a file of the rewrite queue: its number, and where its syncs are recorded.
     rewrite: Option<(u64, Arc<SyncedLength>)>,
@@ -53,7 +53,7 @@ pub(super) struct Cursor {
     offset: u64,
 }
 
-/// The position at which a file is written. raft-engine moves it only to where the file's valid content ends.
+/// The write position in a file. raft-engine seeks it only to the end of the file's valid content.
 pub(super) struct WriteCursor {
     at: Cursor,
     appender: Appender,
@@ -88,7 +88,7 @@ impl FileSystem for EngineDisk {
         if files::number_of(path, files::APPEND).is_some() {
             return self.files.remove(&*self.disk, path);
         }
-        // At startup, raft-engine deletes the spares, which it takes for its own.
+        // At startup raft-engine mistakes the spare files for its own and tries to delete them.
         if files::number_of(path, files::SPARE).is_some() {
             return Ok(());
         }
@@ -118,12 +118,12 @@ impl FileSystem for EngineDisk {
 
 impl Handle for EngineFile {
     fn truncate(&self, offset: usize) -> io::Result<()> {
-        // raft-engine takes a batch that it fails to read for a torn tail.
+        // raft-engine mistakes a batch that it fails to read for a torn tail.
         if let Some(error) = self.read_error.get() {
             return Err(io::Error::other(error.clone()));
         }
-        // raft-engine cuts off a last batch whose entries are damaged, in any file. In the last file that
-        // is a torn tail; in the others, which it opens read-only, it would lose entries silently.
+        // raft-engine truncates a corrupt last batch in any file. In the newest file that is a torn tail. In the
+        // others, which it opens read-only, it would silently lose entries.
         if !self.writable {
             let words = format!("unreadable entries at byte {offset} of a completed Raft log file");
             return Err(io::Error::new(io::ErrorKind::InvalidData, words));

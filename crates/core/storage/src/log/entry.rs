@@ -1,8 +1,8 @@
 //! The layout of an entry in raft-engine's batches: eight bytes of index, little endian, then the payload.
 //!
-//! raft-engine takes entries as protobuf messages. An entry of ours is bytes already, so this message
-//! writes itself raw: one copy into the write buffer and no field tags. raft-engine adds the length and
-//! the checksum. In an encrypted log the payload is sealed. Called by the writer and the reader thread only.
+//! raft-engine requires entries to be protobuf messages. Levada's entries are already encoded, so this message
+//! serializes itself raw, with one copy and no field tags. raft-engine adds the length and the checksum. In an
+//! encrypted log, the payload is ciphertext. Used by the writer and reader threads.
 
 use std::any::Any;
 use std::io;
@@ -29,7 +29,7 @@ pub(super) struct Record {
     unknown: UnknownFields,
 }
 
-/// Names [`Record`] to raft-engine.
+/// Implements raft-engine's `MessageExt` for [`Record`].
 pub(super) struct Records;
 
 impl MessageExt for Records {
@@ -51,7 +51,7 @@ impl From<LogEntry> for Record {
 }
 
 impl Record {
-    /// Encrypts the payload for its place in the log.
+    /// Encrypts the payload, binding it to its region and index.
     pub(super) fn seal(&mut self, region: u64, seal: &Seal) {
         self.bytes = seal.seal(&place(region, self.index), &self.bytes);
     }
@@ -67,7 +67,7 @@ impl Record {
     }
 }
 
-/// What an entry is sealed for.
+/// The associated data for encrypting an entry.
 fn place(region: u64, index: u64) -> [u8; 16] {
     let mut place = [0; 16];
     place[..8].copy_from_slice(&region.to_le_bytes());
@@ -83,7 +83,7 @@ impl Clear for Record {
 
 impl Message for Record {
     fn descriptor(&self) -> &'static MessageDescriptor {
-        // Only asked for the name in an error about required fields, of which there are none.
+        // Used only to name the type in errors about required fields, and there are none.
         protobuf::well_known_types::BytesValue::descriptor_static()
     }
 
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_ways_of_writing_and_reading_agree() {
+    fn raw_and_protobuf_encodings_agree() {
         let record = Record::from(LogEntry {
             index: 7,
             bytes: Bytes::from_static(b"payload"),
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_without_an_index_is_an_error() {
+    fn record_shorter_than_its_index_is_rejected() {
         assert!(Record::parse_from_bytes(b"\x07\0\0").is_err());
     }
 }

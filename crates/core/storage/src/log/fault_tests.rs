@@ -1,5 +1,5 @@
-//! The log on a disk that fails: what was acknowledged is there, nothing is invented, and no callback gets `Ok`
-//! for what is not on the disk.
+//! Tests of the log on a faulty disk: acknowledged writes survive, no phantom data appears, and no callback gets `Ok`
+//! for data that is not on disk.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -8,7 +8,7 @@ use super::tests::{P0, entry, options, wait, waiter};
 use super::*;
 use crate::fault::{Fault, FaultDisk, flip_bit, seeds};
 
-/// What a log should hold: entries by partition and index, and state.
+/// The expected contents of a log: entries by partition and index, and state values.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Model {
     entries: BTreeMap<u32, BTreeMap<u64, Bytes>>,
@@ -44,13 +44,13 @@ impl Model {
     }
 }
 
-/// Sends random operations and keeps what the log holds after each.
+/// Submits random operations, and records the expected contents after each.
 struct Driver {
     random: u64,
     model: Model,
     /// The next index of each partition.
     next: [u64; PARTITIONS as usize],
-    /// The model after each operation of this run, the first one before any.
+    /// The model before the first operation of this run, and after each one.
     history: Vec<Model>,
     acknowledged: Arc<AtomicU64>,
 }
@@ -63,7 +63,7 @@ impl Driver {
         self.random % bound
     }
 
-    /// The callback of the operation that follows.
+    /// Creates the callback for the next operation.
     fn done(&self, dead: &Arc<AtomicBool>) -> Done {
         let number = self.history.len() as u64;
         let (acknowledged, dead) = (self.acknowledged.clone(), dead.clone());
@@ -151,12 +151,12 @@ fn fault_options(disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> LogOptions {
     }
 }
 
-/// Opens the log, again after each power cut on the way.
+/// Opens the log, retrying after each power cut.
 fn open_at_last(path: &Path, disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> LogStore {
     loop {
         match LogStore::open(path, fault_options(disk, dead)) {
             Ok(log) if disk.has_power() => return log,
-            // The power failed while spare files were filled, which is no error.
+            // The power failed while spare files were being prefilled, which does not fail the open.
             Ok(log) => crash(log, disk),
             Err(e) => {
                 assert!(!disk.has_power(), "{e}");
@@ -218,7 +218,7 @@ fn power_cuts(seed: u64) {
             driver.step(&log, &dead);
             steps += 1;
             if driver.below(4) == 0 {
-                // Waits for everything so far.
+                // Waits for all earlier operations.
                 let (done, rx) = waiter();
                 log.truncate_after(P0, u64::MAX, done);
                 let _result = rx.recv().unwrap();
@@ -229,14 +229,14 @@ fn power_cuts(seed: u64) {
 }
 
 #[test]
-fn what_is_acknowledged_survives_power_cuts() {
+fn acknowledged_writes_survive_power_cuts() {
     for seed in seeds(60) {
         power_cuts(seed);
     }
 }
 
 #[test]
-fn a_failed_read_at_startup_loses_no_entry() {
+fn read_error_at_startup_loses_no_entries() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
     let open = || LogStore::open(dir.path(), fault_options(&disk, &Arc::default()));
     let log = open().unwrap();
@@ -258,7 +258,7 @@ fn a_failed_read_at_startup_loses_no_entry() {
 }
 
 #[test]
-fn a_full_disk_and_a_failed_sync_are_fatal_and_never_ok() {
+fn full_disk_and_failed_sync_are_fatal() {
     for fault in [Fault::DiskFull, Fault::SyncError] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
@@ -284,7 +284,7 @@ fn a_full_disk_and_a_failed_sync_are_fatal_and_never_ok() {
 }
 
 #[test]
-fn bad_reads_are_errors_and_not_data() {
+fn faulty_reads_never_return_wrong_data() {
     for fault in [Fault::ShortRead, Fault::FlippedRead, Fault::ReadError] {
         let dir = tempfile::tempdir().unwrap();
         let disk = FaultDisk::new(9);
@@ -312,7 +312,7 @@ fn bad_reads_are_errors_and_not_data() {
 }
 
 #[test]
-fn a_flipped_bit_is_never_returned_as_data() {
+fn flipped_bit_is_never_returned_as_data() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("log");
     let log = LogStore::open(&path, options()).unwrap();
@@ -352,6 +352,6 @@ fn a_flipped_bit_is_never_returned_as_data() {
         }
         std::fs::write(file, good).unwrap();
     }
-    // Only damage in the very last batch can pass for a torn tail.
-    assert!(refused > 80, "{refused} refused, {shorter} shorter");
+    // Only corruption in the last batch can be mistaken for a torn tail.
+    assert!(refused > 80, "{refused} rejected, {shorter} shorter");
 }

@@ -1,7 +1,7 @@
-//! The files of the log's append queue, by their numbers.
+//! Lists the numbered files of raft-engine's queues, and deletes leftover ones.
 //!
-//! A purged file can still be there after a power loss, or after version 0.3.0 was killed. raft-engine ignores the files
-//! before a gap in the numbers and never deletes them, so a node that crashed often would fill its disk.
+//! A purged file can survive a power loss, or a kill of version 0.3.0. raft-engine ignores the files before a gap in
+//! the numbers and never deletes them, so a node that crashes often would fill its disk.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -43,7 +43,7 @@ pub(super) fn with_suffix(dir: &Path, suffix: &str) -> io::Result<BTreeMap<u64, 
     Ok(files)
 }
 
-/// Deletes the files that raft-engine ignores. To be called only after all partitions were recovered without them.
+/// Deletes the files that raft-engine ignores. Must be called only after all partitions were recovered without them.
 pub(super) fn delete_left_over(dir: &Path, disk: &dyn Disk) -> io::Result<()> {
     for path in left_over(numbered(dir)?) {
         disk.delete(&path)?;
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_before_the_last_gap_is_left_over() {
+    fn files_before_the_last_gap_are_leftovers() {
         assert_eq!(left(&[]), [0; 0]);
         assert_eq!(left(&[7]), [0; 0]);
         assert_eq!(left(&[7, 8, 9]), [0; 0]);

@@ -89,7 +89,7 @@ impl LogFiles {
     }
 }
 
-/// Whether the log and the block store both have a name for the file.
+/// Whether the file has hard links from both the log and the block store.
 pub(crate) fn is_linked(path: &Path) -> io::Result<bool> {
     Ok(std::fs::metadata(path)?.nlink() > 1)
 }
@@ -102,7 +102,7 @@ pub(crate) struct LogFile {
     pub(crate) target_bytes: u64,
     path: PathBuf,
     names: Arc<Mutex<()>>,
-    /// The bytes for which an [`Origin`] was created.
+    /// Total size of the payloads for which an [`Origin`] was created.
     payload_bytes: AtomicU64,
 }
 
@@ -126,7 +126,7 @@ impl LogFile {
     }
 }
 
-/// The stored bytes of an entry, which are encrypted if the log is.
+/// Where an entry's stored bytes are. They are encrypted if the log is.
 #[derive(Clone, Debug)]
 pub(crate) struct Location {
     pub(crate) file: Arc<LogFile>,
@@ -213,7 +213,7 @@ impl CachedEntry {
     }
 }
 
-/// The part of a log entry with which a record ends.
+/// The byte range of a log entry that holds a record's payload, which is the end of the record.
 #[derive(Clone, Debug)]
 pub struct Origin {
     /// The record's position.

@@ -1,8 +1,8 @@
 //! The part of the log that is in memory: bounds, state values, and the newest entries.
 //!
-//! Invariants: a partition's cache is a run of entries that ends at its last index; an entry leaves the
-//! cache only when the write that carried it is on the disk, so what isn't cached can be read back.
-//! All of it is behind one mutex that is never held during I/O. Called by the store and the writer.
+//! Invariants: a partition's cache is a contiguous range of entries that ends at its last index. An entry is evicted
+//! only after it is on disk, so any uncached entry can be read back. One mutex guards all of this, and is never held
+//! during I/O.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::ops::Range;
@@ -14,10 +14,10 @@ use levada_types::PartitionId;
 use super::LogEntry;
 use super::location::{CachedEntry, TrackedEntry};
 
-/// What an entry costs in memory beyond its bytes: its slot and the buffer's header.
+/// Memory overhead per entry: its slot and the buffer's header.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
-/// Appends in [`Memory::aging`] at most. While the oldest is that of a partition to which nothing is written, those of
-/// the others would pile up behind it.
+/// Maximum length of [`Memory::aging`]. Without it, an idle partition's append at the front would make the others pile
+/// up behind it.
 const AGING_MARKS_MAX: usize = 65_536;
 
 /// One partition's bounds, state and newest entries.
@@ -26,7 +26,7 @@ pub(super) struct PartitionLog {
     /// Index of the first entry. The log is empty if it is above `last`.
     first: u64,
     last: u64,
-    /// Whether the disk holds the mark of a truncation, which the next append must remove.
+    /// Whether the disk holds a truncation marker, which the next append must remove.
     cut: bool,
     /// The newest entries, ending at `last`.
     cache: VecDeque<Cached>,
@@ -37,7 +37,7 @@ pub(super) struct PartitionLog {
 struct Cached {
     bytes: Bytes,
     tracked: Option<Arc<TrackedEntry>>,
-    /// The operation that writes it.
+    /// Sequence number of the operation that writes the entry.
     seq: u64,
 }
 
@@ -69,27 +69,27 @@ impl PartitionLog {
     }
 }
 
-/// The memory of all partitions.
+/// The in-memory state of all partitions.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     partitions: HashMap<PartitionId, PartitionLog>,
     cache_bytes: usize,
     cache_bytes_max: usize,
-    /// Appends in the order in which their entries may leave the cache: partition, last index, operation.
+    /// Appends in eviction order, as (partition, last index, operation number).
     aging: VecDeque<(PartitionId, u64, u64)>,
-    /// The last operation that is on the disk.
+    /// Sequence number of the last operation that is on disk.
     written_seq: u64,
 }
 
 /// Where the entries of a read are.
 pub(super) struct ReadPlan {
-    /// Indexes to read from the disk first.
+    /// The indexes that must be read from disk.
     pub(super) disk: Range<u64>,
-    /// The entries after those, from memory.
+    /// The cached entries that follow them.
     pub(super) cached: Vec<LogEntry>,
 }
 
-/// What a purge has left.
+/// The state of a partition's log after a purge.
 pub(super) struct Purged {
     /// The first valid index.
     pub(super) first: u64,
@@ -97,7 +97,7 @@ pub(super) struct Purged {
     pub(super) empties: bool,
 }
 
-/// Why an append can't be taken.
+/// Why an append is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Misplaced {
     #[error("Raft log entries are not consecutive at index {0}")]
@@ -185,7 +185,7 @@ impl Memory {
                 true
             }
             Some(_) => false,
-            // An empty log begins wherever its first entry says.
+            // An empty log starts at the index of its first entry.
             None => {
                 (log.first, log.last) = (start, start - 1);
                 false
@@ -205,7 +205,7 @@ impl Memory {
         Ok(overwrites)
     }
 
-    /// Removes the entries after `index`. True if there were any.
+    /// Removes the entries after `index`. Returns true if there were any.
     pub(super) fn truncate_after(&mut self, partition: PartitionId, index: u64) -> bool {
         let log = self.entry(partition);
         let cuts = log.bounds().is_some_and(|(_, last)| index < last);
@@ -262,8 +262,8 @@ impl Memory {
         while let Some(&(partition, last, seq)) = self.aging.front() {
             let over =
                 self.cache_bytes > self.cache_bytes_max || self.aging.len() > AGING_MARKS_MAX;
-            // Appends whose entries are gone are removed too, or they would pile up while the cache is within its
-            // budget.
+            // Also remove appends whose entries are no longer cached, or they would pile up while the cache is within
+            // its budget.
             let stale = self
                 .partitions
                 .get(&partition)
@@ -276,7 +276,7 @@ impl Memory {
         }
     }
 
-    /// Takes the entries up to `last` out of the cache, as far as they are on the disk.
+    /// Evicts the entries up to `last` from the cache, except those that are not on disk yet.
     pub(super) fn evict(&mut self, partition: PartitionId, last: u64) {
         let written = self.written_seq;
         let Some(log) = self.partitions.get_mut(&partition) else {
@@ -289,7 +289,8 @@ impl Memory {
         self.cache_bytes -= freed;
     }
 
-    /// Says where the entries of `range` are, up to `max_bytes` of those in memory, but at least one.
+    /// Splits `range` into entries on disk and cached entries. Returns up to `max_bytes` of cached entries, but at
+    /// least one.
     pub(super) fn plan_read(
         &self,
         partition: PartitionId,

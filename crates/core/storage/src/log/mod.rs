@@ -1,17 +1,17 @@
-//! One log for all partitions of a node, on raft-engine, with one writer that groups what is queued.
+//! One log for all partitions of a node, built on raft-engine, with group commit.
 //!
-//! - `append` and the like put an operation into a bounded queue and return. The writer thread takes
-//!   everything that is queued, writes it as one batch with one sync, and then calls every callback. The
-//!   order of calls is the order on the disk.
-//! - Reads see what was appended at once, synced or not. Entries leave memory only when they are on the
-//!   disk, so a read that misses memory finds them there.
-//! - A write or a sync that fails calls the fatal hook, and no callback ever gets `Ok` for it.
-//! - At opening, a torn tail (one write that power loss cut off) is dropped. Any other damage is an error;
-//!   see [`tail`] and [`rewrite`].
+//! - `append` and the other mutations put an operation into a bounded queue and return. The writer thread writes
+//!   everything that is queued as one batch with one sync, and then runs the callbacks. Operations reach the disk in
+//!   call order.
+//! - Reads see appended entries immediately, synced or not. Entries are evicted from memory only once they are on disk,
+//!   so a cache miss finds them there.
+//! - A failed write or sync calls the fatal hook, and its callbacks never get `Ok`.
+//! - At startup, a torn tail (one write interrupted by power loss) is dropped. Any other damage is an error; see
+//!   [`tail`] and [`rewrite`].
 //!
-//! raft-engine's region is the partition's number plus one. Two state keys are the log's own: where a
-//! truncation ended the log, and where a purge begins it, because raft-engine has no record for the first
-//! and may forget the second when it moves entries.
+//! A partition's raft-engine region is its number plus one. The log reserves two state keys, for the end after a
+//! truncation and for the start after a purge, because raft-engine has no record for the first and may lose the second
+//! when it rewrites entries.
 
 mod appender;
 mod engine_disk;
@@ -58,40 +58,41 @@ use location::{LogFiles, TrackedEntry};
 use memory::{Memory, PartitionLog, Purged};
 use threads::Threads;
 
-/// Bytes that may wait for the writer before callers are blocked: what a slow disk writes in a second or so.
+/// Maximum bytes queued for the writer before callers block. A slow disk writes this much in about a second.
 const QUEUE_BYTES_MAX: usize = 64 << 20;
-/// State keys from this one on are used by the log itself.
+/// State keys from this value up are reserved for the log itself.
 const STATE_KEY_OWN: u8 = 0xF0;
-/// Where a truncation ended the log: the last valid index.
+/// The key of the last valid index after a truncation.
 const KEY_END: u8 = 0xF0;
-/// Where a purge begins the log: the first valid index.
+/// The key of the first valid index after a purge.
 const KEY_FLOOR: u8 = 0xF1;
-/// The value of [`KEY_END`] if no truncation ends the log. The key itself is never deleted, because raft-engine may
-/// forget a deletion when it moves old values.
+/// The value of [`KEY_END`] when no truncation is in effect. The key is never deleted, because raft-engine may lose a
+/// deletion when it rewrites old values.
 const NO_END: u64 = u64::MAX;
 
-/// Holds the state of the node itself. Older versions take it for the mark of a removed replica, and preserve it.
+/// A pseudo-partition that holds the node's own state. Older versions treat it as the tombstone of a removed replica,
+/// and preserve it.
 pub const NODE_STATE: PartitionId = PartitionId(u32::MAX);
 
 /// One numbered entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Its place in the partition's log, from 1.
+    /// The entry's index in the partition's log, starting at 1.
     pub index: u64,
-    /// Its content.
+    /// The entry's payload.
     pub bytes: Bytes,
 }
 
-/// Names a small durable value of a partition. Values up to `0xEF` are the caller's.
+/// The key of a small durable value of a partition. Keys up to `0xEF` are available to callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StateKey(u8);
 
 impl StateKey {
     /// The vote of the partition's group.
     pub const VOTE: Self = Self(1);
-    /// What is known to be committed.
+    /// The commit position.
     pub const COMMITTED: Self = Self(2);
-    /// What has been purged.
+    /// The ID of the last purged entry.
     pub const PURGED: Self = Self(3);
     /// The membership or anything else that belongs to the group.
     pub const MEMBERSHIP: Self = Self(4);
@@ -117,30 +118,31 @@ impl StateKey {
 /// Called once, by the writer thread, when an operation is durable or has failed. It must not block.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// How a log is kept.
+/// Options of a [`LogStore`].
 #[derive(Clone)]
 pub struct LogOptions {
     /// Size of one log file, in bytes. Files are recycled, so small ones cost little.
     pub file_bytes: u64,
-    /// Bytes of log from which files are recycled as soon as nothing in them is needed.
+    /// Log size in bytes above which files are recycled as soon as none of their entries is needed.
     pub purge_threshold_bytes: u64,
     /// Bytes of spare files to fill with zeros at startup, so that syncs do not wait for the file system to allocate
     /// space. Ignored if disk space is low.
     pub prefill_bytes: u64,
-    /// Bytes of the newest entries that stay in memory, all partitions together.
+    /// Capacity of the cache of the newest entries, in bytes, shared by all partitions.
     pub cache_bytes: usize,
-    /// What to do when a write or a sync has failed.
+    /// Called when a write or a sync fails.
     pub fatal: FatalHook,
     /// The disk that holds the files.
     pub disk: Arc<dyn Disk>,
-    /// Who writes. The writer also decides when old files are purged.
+    /// Which thread writes. The writer also triggers the purging of old files.
     pub work: Work,
-    /// What entries are encrypted with, if they are. State is not: it holds numbers and members' addresses.
+    /// The cipher for entries, if encryption is enabled. State values are not encrypted: they hold only numbers and
+    /// member addresses.
     pub seal: Option<Arc<Seal>>,
 }
 
 impl LogOptions {
-    /// The defaults, encrypted with `seal` if there is one.
+    /// The default options with the given cipher.
     pub fn sealed_with(seal: Option<Arc<Seal>>) -> Self {
         Self {
             seal,
@@ -153,8 +155,8 @@ impl Default for LogOptions {
     fn default() -> Self {
         Self {
             file_bytes: 32 << 20,
-            // More than checkpoints leave in the log at full load, which is twice what one of them covers. With a lower
-            // threshold raft-engine would rewrite entries that are about to be purged.
+            // Exceeds the log size at full load, which is twice the data between two checkpoints. With a lower
+            // threshold, raft-engine would rewrite entries that are about to be purged.
             purge_threshold_bytes: 384 << 20,
             prefill_bytes: 96 << 20,
             cache_bytes: 64 << 20,
@@ -172,7 +174,7 @@ pub struct LogStore {
     threads: Threads,
 }
 
-/// What the callers and the threads share.
+/// State shared by the callers and the log's threads.
 struct Shared {
     engine: Engine<EngineDisk>,
     files: Arc<LogFiles>,
@@ -180,12 +182,12 @@ struct Shared {
     purge_threshold_bytes: u64,
     /// Makes the next purge ignore the threshold.
     must_shrink: AtomicBool,
-    /// Held while old entries are rewritten and their files purged; by the reader; and by the writer for a batch
-    /// that overwrites or removes entries, as raft-engine asserts that this doesn't happen during a rewrite.
+    /// Held while old entries are rewritten and their files purged, and during reads. The writer also holds it for a
+    /// batch that overwrites or removes entries, because raft-engine asserts that this never happens during a rewrite.
     rewriting: Mutex<()>,
-    /// There is work for the writer.
+    /// Signalled when the writer has work.
     work: Condvar,
-    /// There is room in the queue.
+    /// Signalled when the queue has space again.
     room: Condvar,
     stats: LogStats,
     slowness: Slowness,
@@ -223,7 +225,7 @@ struct Operation {
 enum What {
     Append {
         records: Vec<Record>,
-        /// One for each record.
+        /// One element per record.
         tracked: Vec<Option<Arc<TrackedEntry>>>,
         /// Whether there may be entries at these indexes on the disk.
         overwrites: bool,
@@ -245,7 +247,7 @@ enum What {
 
 impl Shared {
     fn front(&self) -> MutexGuard<'_, Front> {
-        // A panic in between can only come from an allocation that failed.
+        // Only a failed allocation can panic while the lock is held.
         self.front.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -270,7 +272,7 @@ pub(crate) fn decrypt_entry(
 }
 
 impl LogStore {
-    /// Opens the log in `dir`, whose parent must exist, and reads back what it holds.
+    /// Opens and recovers the log in `dir`, whose parent must exist.
     pub fn open(dir: &Path, options: LogOptions) -> Result<Self, LogOpenError> {
         let work = options.work;
         let shared = Arc::new(open::open(dir, options)?);
@@ -278,9 +280,9 @@ impl LogStore {
         Ok(Self { shared, threads })
     }
 
-    /// Appends entries, whose indexes must follow each other. Entries at or below the last index replace
-    /// the end of the log. `done` gets `Ok` when all of it is on the disk, and `InvalidInput` if the
-    /// entries would leave a gap or replace what is purged. Blocks only while 64 MiB wait for the writer.
+    /// Appends entries with consecutive indexes. Entries at or below the last index replace the end of the log. `done`
+    /// gets `Ok` once all are on disk, or `InvalidInput` if they would leave a gap or replace purged entries. Blocks
+    /// only while more than 64 MiB are queued for the writer.
     pub fn append(&self, partition: PartitionId, entries: Vec<LogEntry>, done: Done) {
         let bytes = entries.iter().map(|e| e.bytes.len()).sum();
         self.submit(partition, bytes, Some(done), |memory, seq| {
@@ -317,11 +319,11 @@ impl LogStore {
         });
     }
 
-    /// Drops the entries up to and including `index`, which may be beyond the last one. It need not be
-    /// durable at once: after a crash some of them may be there again.
+    /// Drops the entries up to and including `index`, which may be beyond the last one. This is not immediately
+    /// durable: some of them may reappear after a crash.
     pub fn purge_through(&self, partition: PartitionId, index: u64) {
         self.submit(partition, 0, None, |memory, _| {
-            // A purge that comes late must not lower the floor that an earlier one has written.
+            // A delayed purge must not lower the floor set by an earlier one.
             let purged = memory.purge_through(partition, index);
             Ok(purged.map_or(What::Nothing, What::Purge))
         });
@@ -344,7 +346,8 @@ impl LogStore {
         self.submit(NODE_STATE, 0, None, |_, _| Ok(What::Shrink));
     }
 
-    /// Frees the memory of the entries up to and including `index`, as far as they are on the disk. They can still be read.
+    /// Evicts the entries up to and including `index` from memory, except those that are not on disk yet. They remain
+    /// readable.
     pub fn release_through(&self, partition: PartitionId, index: u64) {
         let memory = &mut self.shared.front().memory;
         memory.evict(partition, index);
@@ -379,7 +382,7 @@ impl LogStore {
         self.shared.writes.get_or_init(stored).clone()
     }
 
-    /// Drops everything of a partition.
+    /// Drops all entries and state of a partition.
     pub fn remove_partition(&self, partition: PartitionId, done: Done) {
         let is_other = |(of, _): &(PartitionId, StateKey), _: &mut Bytes| *of != partition;
         self.shared.front().deferred.retain(is_other);
@@ -389,14 +392,13 @@ impl LogStore {
         });
     }
 
-    /// The first and the last index of a partition, or nothing if its log is empty. Never touches the
-    /// disk.
+    /// The first and last index of a partition, or `None` if its log is empty. No I/O.
     pub fn bounds(&self, partition: PartitionId) -> Option<(u64, u64)> {
         self.shared.front().memory.get(partition)?.bounds()
     }
 
-    /// The least index that a partition's log can hold: everything below was purged. A node whose
-    /// checkpoint ends before `floor - 1` has lost it and can't rebuild the partition by itself.
+    /// The lowest index that a partition's log can hold; everything below was purged. A node whose checkpoint ends
+    /// before `floor - 1` has lost data, and cannot rebuild the partition by itself.
     pub fn floor(&self, partition: PartitionId) -> u64 {
         self.shared
             .front()
@@ -405,7 +407,7 @@ impl LogStore {
             .map_or(1, PartitionLog::floor)
     }
 
-    /// A value that was put, whether it is on the disk already or not. Never touches the disk.
+    /// The latest value of a state key, even if it is not yet durable. No I/O.
     pub fn state(&self, partition: PartitionId, key: StateKey) -> Option<Bytes> {
         self.shared
             .front()
@@ -416,14 +418,13 @@ impl LogStore {
             .cloned()
     }
 
-    /// The partitions that the log knows.
+    /// The partitions that have entries or state in the log.
     pub fn partitions(&self) -> Vec<PartitionId> {
         self.shared.front().memory.partitions()
     }
 
-    /// The entries of `range` that exist, in order, as many as fit into `max_bytes` but at least one. It
-    /// may return fewer than would fit; ask again from where it ended. Entries that have left memory are
-    /// read from the disk while the caller waits.
+    /// Reads the existing entries of `range` in order, up to `max_bytes` but at least one. It may return fewer than
+    /// would fit, so call it again from where it ended. Blocks the thread while uncached entries are read from disk.
     pub fn read(
         &self,
         partition: PartitionId,
@@ -457,24 +458,25 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// With [`Work::OnCall`]: writes what is queued, as one batch with one sync, calls the callbacks, and purges
-    /// if there is something to purge. False if there was nothing to write, or the writer has ended.
+    /// With [`WorkMode::Manual`]: writes the queued operations as one batch with one sync, runs the callbacks, and
+    /// purges files if needed. Returns false if there was nothing to write, or the writer has stopped.
     pub fn work(&self) -> bool {
         self.threads.work(&self.shared)
     }
 
-    /// What the log counts.
+    /// The log's counters and gauges.
     pub fn stats(&self) -> &LogStats {
         &self.shared.stats
     }
 
-    /// Whether the disk is slow. With [`Work::OnCall`] it never is: a simulation must not depend on the real clock.
+    /// Whether the disk is slow. Always false with [`WorkMode::Manual`], because a simulation must not depend on the
+    /// real clock.
     pub fn slowness(&self) -> Slowness {
         self.shared.slowness.clone()
     }
 
-    /// The partitions whose old entries keep log files from being recycled: a checkpoint and a purge of
-    /// each would free space. Every call returns those that were found since the last.
+    /// Returns the partitions found since the last call whose old entries prevent log files from being recycled. A
+    /// checkpoint and a purge of each would free space.
     pub fn take_purge_wishes(&self) -> Vec<PartitionId> {
         self.threads.take_wishes()
     }
@@ -530,7 +532,7 @@ impl LogStore {
 }
 
 impl LogStore {
-    /// Writes what is queued, then ends the threads.
+    /// Writes the queued operations, then stops the threads.
     fn stop(&mut self) {
         self.shared.front().closed = true;
         self.shared.work.notify_all();

@@ -1,4 +1,4 @@
-//! Opens the log: checks the tail, lets raft-engine recover, and puts bounds and state into memory.
+//! Opens the log: checks the tail, runs raft-engine's recovery, and loads bounds and state into memory.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -26,10 +26,10 @@ use super::{
     files, tail, writer,
 };
 
-/// Threads that read the log back at start. The log is short and the machine has other work.
+/// Number of recovery threads. The log is short, and the machine has other work at startup.
 const RECOVERY_THREADS: usize = 2;
 
-/// Bytes and entries that are in memory at one time while the log is read through.
+/// Maximum bytes and entries per read while the log is verified at startup.
 const READ_THROUGH_BYTES: usize = 1 << 20;
 const READ_THROUGH_ENTRIES: u64 = 1_024;
 
@@ -43,8 +43,8 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         dir: name.to_owned(),
         recovery_mode: RecoveryMode::TolerateTailCorruption,
         recovery_threads: RECOVERY_THREADS,
-        // lz4 would cost more processor time than it saves of the disk's; see ADR 2. Blocks also rely on
-        // uncompressed entries (`location`).
+        // lz4 would cost more CPU time than it saves in disk time (ADR 2). Linked blocks also rely on uncompressed
+        // entries (`location`).
         batch_compression_threshold: ReadableSize(0),
         target_file_size: ReadableSize(options.file_bytes),
         // `threads` applies the real threshold, which a shrink ignores.
@@ -62,8 +62,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         disk: options.disk.clone(),
         synced,
     });
-    // raft-engine asserts in places what a damaged file can make false, and its destructor panics on a
-    // disk that fails.
+    // A corrupt file can trigger assertions in raft-engine, and its destructor panics on a failing disk.
     let recovered = catch_unwind(AssertUnwindSafe(|| {
         recover_all(dir, config, disk, &options)
     }));
@@ -147,7 +146,7 @@ fn open_error(dir: &Path, e: raft_engine::Error) -> LogOpenError {
     }
 }
 
-/// Reads one partition's bounds and state, and removes the entries that a truncation or a purge had cut off.
+/// Reads one partition's bounds and state, and removes entries that were truncated or purged.
 fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, String> {
     let mut state = BTreeMap::new();
     let mut end = None;
@@ -188,16 +187,17 @@ fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, Str
     Ok(PartitionLog::new(first, last, end.is_some(), state))
 }
 
-/// Reads every entry once, because raft-engine checks an entry only when it is read. A damaged entry must be found
-/// here, so that the node can be filled by its peers: found in the replay, it would end the process at every start.
+/// Reads every entry once, because raft-engine verifies an entry only when it is read. Corruption must be found here,
+/// so that the node can replicate from its peers. If it were found during replay, it would abort the process at every
+/// start.
 fn read_through(
     engine: &Engine<EngineDisk>,
     region: u64,
     first: u64,
     last: u64,
 ) -> Result<(), String> {
-    // On a thread of its own: raft-engine caches the last block that a thread has read, by file number and offset,
-    // and another log that this thread opens has the same numbers.
+    // Uses a new thread, because raft-engine caches each thread's last read by file number and offset, and another log
+    // opened by this thread would have the same numbers.
     let read = std::thread::scope(|scope| {
         let reading = || read_to(engine, region, first, last);
         scope.spawn(reading).join()

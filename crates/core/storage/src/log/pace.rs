@@ -1,8 +1,9 @@
-//! Decides what the writer's next batch waits for, on a disk that is slow (ADR 52).
+//! Decides how long the writer lingers before its next batch on a slow disk (ADR 52).
 //!
-//! A busy partition writes again soon after it is answered. If the writer has begun the next sync by then, the
-//! partitions take turns, and each entry waits for two syncs. So a batch waits for those partitions of the last one
-//! that usually come back in less time than a sync takes. A partition that is alone never waits.
+//! A busy partition writes again soon after its previous write completes. If the writer has already started the next
+//! sync by then, partitions alternate, and each entry waits for two syncs. A batch therefore waits for those partitions
+//! of the previous batch that usually write again in less time than a sync takes. A single active partition never
+//! waits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,46 +12,46 @@ use std::time::{Duration, Instant};
 
 use levada_types::PartitionId;
 
-/// A disk whose syncs take so long is slow. On a quicker one, partitions that take turns keep the processors busier.
+/// A disk is slow if its syncs take this long. On a faster disk, alternating partitions use the CPUs better.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
-/// One sync counts for at most twice the estimate and this, so that a stall makes no disk slow.
+/// One sample is capped at twice the estimate plus this, so that a single stall does not mark the disk as slow.
 const SYNC_STEP: Duration = Duration::from_micros(100);
-/// A batch of more bytes may be slow by its size, and does not raise the estimate.
+/// A larger batch may be slow because of its size, so it does not raise the estimate.
 const SMALL_BYTES_MAX: usize = 128 * 1024;
-/// A batch of more bytes pays for its sync, and a wait would limit the throughput.
+/// A larger batch amortizes its sync, and lingering would limit throughput.
 const WAITING_BYTES_MAX: usize = 512 * 1024;
-/// The longest wait, however slow the disk is: votes and heartbeats may be behind it.
+/// The maximum linger time, however slow the disk is, because votes and heartbeats may be queued behind it.
 const WAIT_MAX: Duration = Duration::from_millis(20);
-/// A partition that has written nothing for the time of so many syncs is forgotten.
+/// A partition's write pattern is evicted after it has been idle for this many sync durations.
 const FORGET_SYNCS: u32 = 8;
 
-/// Whether a log's disk is slow at present. Clones share it, and do not keep the log open.
+/// A shared flag that says whether a log's disk is currently slow. Clones do not keep the log open.
 #[derive(Clone, Debug, Default)]
 pub struct Slowness(Arc<AtomicBool>);
 
 impl Slowness {
-    /// Whether callers wait for syncs rather than for processors.
+    /// Whether syncs, rather than CPU time, are the bottleneck.
     pub fn is_slow(&self) -> bool {
         self.0.load(Relaxed)
     }
 
-    /// Says so to all clones.
+    /// Sets the flag for all clones.
     pub fn set(&self, is_slow: bool) {
         self.0.store(is_slow, Relaxed);
     }
 }
 
-/// How a partition has been writing.
+/// The recent write timing of a partition.
 struct Habit {
     answered_at: Instant,
-    /// Moving average of the time from an answer to the partition's next operation.
+    /// Moving average of the time from a completed write to the partition's next operation.
     pause: Duration,
 }
 
-/// What the writer has seen of its disk and its partitions.
+/// Tracks sync latency and the write patterns of partitions, and derives the linger time.
 #[derive(Default)]
 pub(super) struct Pace {
-    /// Moving average of the time of a sync.
+    /// Moving average of the sync latency.
     sync: Duration,
     slowness: Slowness,
     habits: BTreeMap<PartitionId, Habit>,
@@ -67,7 +68,7 @@ impl Pace {
         }
     }
 
-    /// Notes a batch of so many bytes that is on the disk `now`, and when each of its operations was queued.
+    /// Records a batch of `bytes` that became durable at `now`, and when each of its operations was queued.
     pub(super) fn written(
         &mut self,
         queued: impl IntoIterator<Item = (PartitionId, Instant)>,
@@ -108,12 +109,12 @@ impl Pace {
         self.until = Some(now + sync.min(WAIT_MAX));
     }
 
-    /// Notes an operation that is queued for the next batch.
+    /// Records that an operation is queued for the next batch.
     pub(super) fn arrived(&mut self, partition: PartitionId) {
         self.expected.remove(&partition);
     }
 
-    /// How much longer a batch of so many bytes waits for partitions that have not arrived, if at all.
+    /// How much longer a batch of `bytes` should wait for expected partitions, if at all.
     pub(super) fn wait(&self, bytes: usize, now: Instant) -> Option<Duration> {
         let until = self.until.filter(|until| now < *until)?;
         (!self.expected.is_empty() && bytes <= WAITING_BYTES_MAX).then(|| until - now)
@@ -122,7 +123,7 @@ impl Pace {
 
 #[cfg(test)]
 impl Pace {
-    /// One that waits for a partition until then.
+    /// Creates a state that waits for `partition` until `until`.
     pub(super) fn expecting(partition: PartitionId, until: Instant) -> Self {
         Self {
             expected: [partition].into(),
@@ -141,15 +142,15 @@ mod tests {
     /// Enough for every average to settle.
     const ROUNDS: usize = 200;
 
-    /// Lets each partition write again after its pause, on a disk that takes `sync`, and returns the time of the end
-    /// and how long an entry of the last round waited on average.
+    /// Simulates partitions that each write again after their pause, on a disk whose syncs take `sync`. Returns the end
+    /// time, and the mean latency of each partition's last entry.
     fn run(
         pace: &mut Pace,
         sync: Duration,
         pauses: &[Duration],
         mut now: Instant,
     ) -> (Instant, Duration) {
-        // They begin out of step.
+        // The partitions start out of phase.
         let mut due: Vec<_> = (0..).zip(pauses).map(|(n, _)| now + n * sync / 2).collect();
         let mut waited = vec![Duration::ZERO; pauses.len()];
         for _ in 0..ROUNDS {
@@ -175,7 +176,8 @@ mod tests {
         (now, waited.iter().sum::<Duration>() / waited.len() as u32)
     }
 
-    /// A pace that has just answered partitions 0 and 1 and expects them, no earlier than `now`.
+    /// Returns a state that has just completed writes of partitions 0 and 1 and expects both, and the time at that
+    /// point.
     fn expecting_two(now: Instant) -> (Pace, Instant) {
         let mut pace = Pace::default();
         let (now, _) = run(&mut pace, SYNC, &[MS; 2], now);
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_waits_for_one_sync_where_partitions_come_back_soon() {
+    fn busy_partitions_wait_for_only_one_sync() {
         for count in [1, 2, 3, 8] {
             for sync in [3 * MS, SYNC, 100 * MS] {
                 let (_, waited) = run(&mut Pace::default(), sync, &vec![MS; count], Instant::now());
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_expected_on_a_quick_disk_or_after_long_pauses() {
+    fn no_linger_on_fast_disk_or_after_long_pauses() {
         for (sync, pause) in [(MS, MS / 10), (SYNC, SYNC), (100 * MS, WAIT_MAX)] {
             let mut pace = Pace::default();
             let (now, _) = run(&mut pace, sync, &[pause; 3], Instant::now());
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_ends_with_the_last_partition_with_enough_bytes_or_after_the_time_of_a_sync() {
+    fn linger_ends_on_last_arrival_large_batch_or_timeout() {
         let (mut pace, now) = expecting_two(Instant::now());
         let left = pace.wait(WAITING_BYTES_MAX, now).unwrap();
         assert!(SYNC - left < MS / 100, "{left:?}");
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_stops_is_waited_for_once_and_then_forgotten() {
+    fn idle_partition_is_awaited_once_and_then_evicted() {
         let (mut pace, mut now) = expecting_two(Instant::now());
         for _ in 0..FORGET_SYNCS {
             pace.written([(PartitionId(0), now + MS)], 0, SYNC, now + MS + SYNC);
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_a_stall_nor_large_batches_make_a_disk_slow() {
+    fn single_stall_or_large_batches_do_not_mark_disk_slow() {
         let mut pace = Pace::default();
         let (now, _) = run(&mut pace, MS, &[MS], Instant::now());
         pace.written([], 0, 5_000 * MS, now);
@@ -242,7 +244,7 @@ mod tests {
         (0..ROUNDS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, MS, now));
         assert!(
             !pace.slowness.is_slow(),
-            "a large batch that is quick proves the disk quick"
+            "a fast large batch shows that the disk is fast"
         );
     }
 }

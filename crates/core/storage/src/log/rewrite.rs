@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_without_a_record_is_checked_and_gets_one() {
+    fn missing_synced_record_is_recreated_after_verification() {
         let (dir, path, bytes) = rewritten();
         std::fs::remove_file(dir.path().join(RECORD_FILE)).unwrap();
         crate::fault::flip_bit(&path, (tail::FILE_HEADER_LEN as u64 + 20) * 8).unwrap();

@@ -1,7 +1,8 @@
-//! Spare log files. Overwriting a file syncs faster than extending one, so purged files are kept and used again.
+//! Spare log files. Overwriting a file syncs faster than extending one, so purged files are reused.
 //!
-//! raft-engine can do that too, but keeps its spares open, so their space could not be released when the disk is full. The
-//! names are those that it uses, numbered from 1 without a gap, so that older versions use or delete them.
+//! raft-engine can recycle files too, but holds its spares open, so their space could not be released when the disk is
+//! full. The spares use raft-engine's file names, numbered from 1 without gaps, so that older versions reuse or delete
+//! them.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -76,9 +77,10 @@ impl Spares {
             .try_for_each(|offset| appender.write_at(&zeros, offset))
     }
 
-    /// Keeps a purged file as a spare. Returns false if the caller must delete it.
+    /// Retains a purged file as a spare. Returns false if the caller must delete it.
     pub(super) fn push(&self, path: &Path) -> bool {
-        // After a crash during its reuse, the entries of an unsigned file would look valid.
+        // In a file whose checksums do not include its number, old entries would appear valid after a crash during
+        // reuse.
         let signed = tail::file_header(tail::VERSION_SIGNED);
         let mut header = [0; tail::FILE_HEADER_LEN];
         let read = self.disk.open(path, false);
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn purged_files_are_reused_after_a_restart_and_deleted_by_a_shrink() {
+    fn purged_files_are_reused_after_restart_and_deleted_by_shrink() {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
             work: Work::OnCall,

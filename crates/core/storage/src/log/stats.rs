@@ -1,4 +1,4 @@
-//! What the log counts. Read by the metrics endpoint, at any time, without a lock.
+//! The metrics of the log. They can be read at any time without a lock.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -11,9 +11,9 @@ pub const SYNC_BUCKETS_US: [u64; 12] = [
 /// Counters and gauges of one log.
 #[derive(Debug, Default)]
 pub struct LogStats {
-    /// Calls of `append` that are on the disk.
+    /// Number of `append` calls written.
     pub appends: AtomicU64,
-    /// Entries that are on the disk.
+    /// Number of entries written.
     pub entries: AtomicU64,
     /// Batches that were written and synced.
     pub syncs: AtomicU64,
@@ -21,13 +21,13 @@ pub struct LogStats {
     pub bytes_written: AtomicU64,
     /// Time spent in writing and syncing, in microseconds.
     pub sync_us_sum: AtomicU64,
-    /// How many writes took how long; see [`SYNC_BUCKETS_US`]. Not cumulative.
+    /// Histogram of write latencies; see [`SYNC_BUCKETS_US`]. Not cumulative.
     pub sync_us_buckets: [AtomicU64; SYNC_BUCKETS_US.len() + 1],
     /// Size of the log's files, in bytes.
     pub disk_bytes: AtomicU64,
-    /// Bytes of entries that are kept in memory.
+    /// Bytes of cached entries.
     pub cache_bytes: AtomicU64,
-    /// Bytes of entries that wait for the writer.
+    /// Bytes of entries queued for the writer.
     pub queue_bytes: AtomicU64,
     /// Entries that had to be read back from the disk.
     pub disk_reads: AtomicU64,
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_falls_into_the_bucket_that_bounds_it() {
+    fn write_latency_is_counted_in_its_histogram_bucket() {
         let stats = LogStats::default();
         stats.count_write(Duration::from_micros(50), 10);
         stats.count_write(Duration::from_micros(51), 10);

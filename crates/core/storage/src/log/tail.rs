@@ -1,10 +1,9 @@
-//! Tells a torn tail from damage, before raft-engine sees the files.
+//! Distinguishes a torn tail from corruption, before raft-engine opens the files.
 //!
-//! raft-engine drops everything behind the first batch of its last file that it can't read. That is right
-//! for a tail that power loss has torn, and wrong for a flipped bit in the middle of the file: what follows
-//! was acknowledged. The two can be told apart, because the writer syncs every batch before it writes
-//! the next: at most the very last batch can be torn, so a batch that can't be read with an intact one of
-//! the same file behind it is damage. (Files other than the last are checked by raft-engine itself.)
+//! raft-engine drops everything after the first unreadable batch of its last file. That is correct for a tail torn by
+//! power loss, but wrong for a flipped bit in the middle of the file, because the batches after it were acknowledged.
+//! The writer syncs every batch before it writes the next, so only the last batch can be torn. An unreadable batch
+//! followed by an intact one in the same file is therefore corruption. raft-engine checks the other files itself.
 //!
 //! ```text
 //! file    magic, version u64, alignment u64; then batches
@@ -32,7 +31,7 @@ pub(super) const VERSION_SIGNED: u64 = 2;
 const VERSION_UNSIGNED: u64 = 1;
 const ZEROS: [u8; 4_096] = [0; 4_096];
 
-/// An error if the last file of the log in `dir` is damaged and not just torn.
+/// Fails if the last file of the log in `dir` is corrupt rather than just torn.
 pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
     let io = |source| LogOpenError::Io {
         path: dir.to_owned(),
@@ -89,7 +88,7 @@ pub(super) fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
     if is_unsigned || bytes.starts_with(&file_header(VERSION_SIGNED)) {
         at = FILE_HEADER_LEN;
         while let Some(batch) = Batch::at(bytes, at, signature) {
-            // Only in the last batch may entries not fit their checksum: a torn write can leave the footer intact.
+            // Check the entries separately, because a torn write can leave the footer intact.
             if !batch.entries_intact(bytes) {
                 break;
             }
@@ -103,10 +102,10 @@ pub(super) fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
     }
 }
 
-/// Whether an intact batch begins anywhere from `at` on.
+/// Whether an intact batch starts at or after `at`.
 fn batch_follows(bytes: &[u8], mut at: usize, signature: u32) -> bool {
     while at < bytes.len() {
-        // After a crash most of the file is zeros, with which it was filled when it was made.
+        // Skip zeros quickly: after a crash, most of a preallocated file consists of them.
         if bytes[at..].starts_with(&ZEROS) {
             at += ZEROS.len() - BATCH_HEADER_LEN;
         } else if Batch::at(bytes, at, signature).is_some() {
@@ -132,7 +131,7 @@ impl Batch {
         crc_fits(bytes.get(batch.footer..batch.end)?, signature).then_some(batch)
     }
 
-    /// The extent that a plausible header announces. It may exceed the file.
+    /// The extent that a plausible header declares. It may exceed the file.
     fn header_at(bytes: &[u8], at: usize) -> Option<Self> {
         let header = bytes.get(at..at + BATCH_HEADER_LEN)?;
         let (first, second) = header.split_at(8);
@@ -157,7 +156,7 @@ impl Batch {
     }
 }
 
-/// Whether bytes end with their checksum.
+/// Whether `bytes` end with a valid checksum of the rest.
 pub(super) fn crc_fits(bytes: &[u8], signature: u32) -> bool {
     bytes
         .split_last_chunk::<CRC_LEN>()
@@ -175,7 +174,7 @@ mod tests {
     use super::*;
     use crate::disk::RealDisk;
 
-    /// A log of three batches, and where each ends.
+    /// Writes a log of three batches, and returns the offsets at which they end.
     fn written() -> (tempfile::TempDir, PathBuf, Vec<u8>, Vec<usize>) {
         let dir = tempfile::tempdir().unwrap();
         let log = LogStore::open(&dir.path().join("log"), options()).unwrap();
@@ -199,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_anywhere_is_a_torn_tail() {
+    fn truncation_at_any_offset_is_a_torn_tail() {
         let (dir, path, bytes, _) = written();
         for len in 0..bytes.len() {
             assert_eq!(intact_end(&bytes[..len], 1).err(), None, "cut to {len}");
@@ -212,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flip_before_the_last_batch_is_damage() {
+    fn bit_flip_before_last_batch_is_corruption() {
         let (dir, path, bytes, ends) = written();
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_former_life_is_not_mistaken_for_what_follows() {
+    fn stale_batches_of_a_recycled_file_are_ignored() {
         let (_, _, bytes, ends) = written();
         assert_eq!(intact_end(&bytes, 2).err(), None);
         let mut recycled = bytes.clone();
@@ -247,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_directory_has_no_tail() {
+    fn empty_or_missing_directory_passes_the_check() {
         let dir = tempfile::tempdir().unwrap();
         check(dir.path(), &RealDisk).unwrap();
         check(&dir.path().join("absent"), &RealDisk).unwrap();

@@ -1,4 +1,4 @@
-//! The log on a real disk: what callers see, before and after closing.
+//! Tests of the log's API on a real disk, before and after a restart.
 
 use std::io;
 use std::path::Path;
@@ -33,7 +33,7 @@ pub(super) fn waiter() -> (Done, Receiver<io::Result<()>>) {
     (done, rx)
 }
 
-/// Calls with a callback and waits for it.
+/// Calls `call` with a completion callback, and waits for the result.
 pub(super) fn wait(call: impl FnOnce(Done)) -> io::Result<()> {
     let (done, rx) = waiter();
     call(done);
@@ -57,7 +57,7 @@ fn append(log: &LogStore, partition: PartitionId, range: Range<u64>, len: usize)
 }
 
 #[test]
-fn entries_and_state_come_back_after_closing() {
+fn entries_and_state_survive_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     assert_eq!(log.bounds(P0), None);
@@ -82,7 +82,7 @@ fn entries_and_state_come_back_after_closing() {
 }
 
 #[test]
-fn a_read_sees_what_is_not_yet_written() {
+fn read_returns_entries_that_are_not_yet_durable() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     let (first, first_done) = waiter();
@@ -96,7 +96,7 @@ fn a_read_sees_what_is_not_yet_written() {
 }
 
 #[test]
-fn a_read_is_bounded_but_gives_at_least_one() {
+fn read_respects_byte_limit_but_returns_at_least_one_entry() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 1_000);
@@ -114,7 +114,7 @@ fn a_read_is_bounded_but_gives_at_least_one() {
 }
 
 #[test]
-fn what_memory_forgets_is_read_from_the_disk() {
+fn evicted_entries_are_read_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     for start in (1..401).step_by(20) {
@@ -133,7 +133,7 @@ fn what_memory_forgets_is_read_from_the_disk() {
 }
 
 #[test]
-fn what_is_released_is_read_from_the_disk() {
+fn released_entries_are_read_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 1_000);
@@ -144,7 +144,7 @@ fn what_is_released_is_read_from_the_disk() {
 }
 
 #[test]
-fn truncation_holds_with_and_without_a_later_append() {
+fn truncation_survives_reopening_with_or_without_later_append() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 10);
@@ -159,7 +159,7 @@ fn truncation_holds_with_and_without_a_later_append() {
         (Some((1, 4)), Some((1, 6)))
     );
     append(&log, P0, 5..6, 30);
-    // A truncation of nothing leaves the end where it is.
+    // Truncating beyond the end has no effect.
     wait(|done| log.truncate_after(P0, 9, done)).unwrap();
     append(&log, P0, 6..12, 30);
     drop(log);
@@ -175,7 +175,7 @@ fn truncation_holds_with_and_without_a_later_append() {
 }
 
 #[test]
-fn a_purge_may_go_beyond_the_end() {
+fn purge_beyond_last_entry_empties_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 10);
@@ -197,7 +197,7 @@ fn a_purge_may_go_beyond_the_end() {
 }
 
 #[test]
-fn a_late_purge_takes_nothing_back() {
+fn delayed_purge_does_not_lower_the_floor() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 10);
@@ -220,7 +220,7 @@ fn a_late_purge_takes_nothing_back() {
 }
 
 #[test]
-fn a_truncated_end_does_not_come_back_after_a_purge() {
+fn truncated_entries_do_not_reappear_after_purge() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..21, 10);
@@ -237,7 +237,7 @@ fn a_truncated_end_does_not_come_back_after_a_purge() {
 }
 
 #[test]
-fn misplaced_entries_are_refused_and_change_nothing() {
+fn append_with_gap_or_below_floor_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 5..8, 10);
@@ -267,7 +267,7 @@ fn misplaced_entries_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn a_removed_partition_is_gone_and_can_begin_again() {
+fn removed_partition_is_empty_and_can_be_reused() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, P0, 1..11, 10);
@@ -294,7 +294,7 @@ fn a_removed_partition_is_gone_and_can_begin_again() {
 }
 
 #[test]
-fn files_are_recycled_behind_a_purge() {
+fn files_are_recycled_after_a_purge() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     wait(|done| log.put_state(P7, StateKey::VOTE, Bytes::from_static(b"v"), done)).unwrap();
@@ -323,7 +323,7 @@ fn files_are_recycled_behind_a_purge() {
 }
 
 #[test]
-fn two_stores_never_get_each_others_entries() {
+fn two_stores_never_return_each_others_entries() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     for (dir, byte) in [(&one, 1_u8), (&two, 2)] {
         let log = open(dir.path());
@@ -345,7 +345,7 @@ fn two_stores_never_get_each_others_entries() {
 }
 
 #[test]
-fn on_call_nothing_is_written_before_the_owner_says_so() {
+fn manual_mode_writes_only_when_work_is_called() {
     let dir = tempfile::tempdir().unwrap();
     let options = LogOptions {
         work: crate::Work::OnCall,
@@ -355,18 +355,22 @@ fn on_call_nothing_is_written_before_the_owner_says_so() {
     let (done, heard) = waiter();
     log.append(P0, vec![entry(1, 10), entry(2, 10)], done);
     assert!(heard.try_recv().is_err());
-    assert_eq!(log.bounds(P0), Some((1, 2)), "it can be read at once");
+    assert_eq!(
+        log.bounds(P0),
+        Some((1, 2)),
+        "the entries are readable immediately"
+    );
     assert!(log.work());
     heard.recv_timeout(WAIT).unwrap().unwrap();
     assert!(!log.work(), "there is nothing more to write");
-    // Closing writes nothing then: what is still queued is lost.
+    // In manual mode, closing the log discards the queued operations.
     log.append(P0, vec![entry(3, 10)], waiter().0);
     drop(log);
     let log = LogStore::open(&dir.path().join("log"), options).unwrap();
     assert_eq!(log.bounds(P0), Some((1, 2)));
 }
 
-/// Copies what a kill leaves: the files as they are, under their current names.
+/// Copies the log's files as a killed process would leave them.
 fn image(from: &Path, to: &Path) {
     std::fs::create_dir_all(to.join("log")).unwrap();
     for file in std::fs::read_dir(from.join("log")).unwrap() {
@@ -376,7 +380,7 @@ fn image(from: &Path, to: &Path) {
 }
 
 #[test]
-fn kills_do_not_fill_the_disk() {
+fn repeated_kills_leave_no_orphaned_files() {
     let dir = tempfile::tempdir().unwrap();
     let at = |life: u64| dir.path().join(life.to_string());
     std::fs::create_dir(at(0)).unwrap();
@@ -387,7 +391,7 @@ fn kills_do_not_fill_the_disk() {
             ..options()
         };
         let log = LogStore::open(&at(life).join("log"), options).unwrap();
-        // More files at once than the log keeps as spares.
+        // Creates more files than the log retains as spares.
         for _ in 0..20 {
             let (done, written) = waiter();
             log.append(P0, entries(next..next + 10, 16 << 10), done);
@@ -407,7 +411,7 @@ fn kills_do_not_fill_the_disk() {
 }
 
 #[test]
-fn a_partition_whose_old_entries_keep_files_is_named_and_its_purge_frees_them() {
+fn partition_that_pins_old_files_gets_a_purge_request() {
     let dir = tempfile::tempdir().unwrap();
     let options = LogOptions {
         work: Work::OnCall,
@@ -445,7 +449,7 @@ fn a_partition_whose_old_entries_keep_files_is_named_and_its_purge_frees_them() 
 }
 
 #[test]
-fn a_read_meets_a_purge_that_moves_its_entries() {
+fn reads_are_correct_during_concurrent_purges_and_rewrites() {
     let dir = tempfile::tempdir().unwrap();
     let options = LogOptions {
         cache_bytes: 0,
@@ -469,7 +473,7 @@ fn a_read_meets_a_purge_that_moves_its_entries() {
             }
             reads
         });
-        // Few old entries, which raft-engine moves, and enough others that their files are recycled at once.
+        // P7 has few old entries, so raft-engine rewrites them. P0 has enough for its files to be recycled immediately.
         for round in 0..200 {
             append(&log, P7, round * 10 + 1..round * 10 + 11, 100);
             append(&log, P0, round * 10 + 1..round * 10 + 11, 32 << 10);
@@ -485,7 +489,7 @@ fn a_read_meets_a_purge_that_moves_its_entries() {
         assert!(
             reader
                 .join()
-                .expect("every read is right or of what is purged")
+                .expect("every read is correct or hits purged entries")
                 > 0
         );
     });

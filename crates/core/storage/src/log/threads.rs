@@ -1,9 +1,9 @@
-//! The log's threads: the writer, a reader, and one that purges.
+//! The log's threads: a writer, a reader and a purger.
 //!
-//! Reading has a thread of its own because raft-engine keeps the last block that a thread has read in
-//! thread-local memory, under a key that doesn't include the engine that it came from: two stores that are
-//! read by one thread, or one that is closed and opened again, could get each other's entries. Purging
-//! has one because it may rewrite old entries for a while. Writes should not wait for that; reads do.
+//! Reads have a dedicated thread, because raft-engine caches the last block read in thread-local storage, under a key
+//! that does not identify the engine. Two stores read by one thread, or one that is closed and reopened, could
+//! otherwise get each other's entries. Purges have a dedicated thread, because rewriting old entries takes a while.
+//! Reads wait for a purge, but writes should not.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -22,9 +22,9 @@ use super::{LogEntry, Shared};
 use crate::Work;
 use crate::fatal::panic_text;
 
-/// Reads that may wait for the reader. Each waiting caller is a thread that can't do anything else.
+/// Maximum number of queued reads. Each one blocks its caller's thread.
 const READS_WAITING_MAX: usize = 64;
-/// Entries that one read returns at most, so that an index of a large range needn't be copied.
+/// Maximum number of entries per read, so that the index of a large range need not be copied.
 const READ_ENTRIES_MAX: u64 = 4_096;
 
 struct ReadRequest {
@@ -38,13 +38,13 @@ struct ReadRequest {
 pub(super) struct Threads {
     reads: Option<SyncSender<ReadRequest>>,
     wishes: Arc<Mutex<BTreeSet<PartitionId>>>,
-    /// The writer, if it has no thread.
+    /// The writer, in manual mode.
     on_call: Option<Mutex<OnCall>>,
     handles: Vec<JoinHandle<()>>,
 }
 
-/// The writer with [`Work::OnCall`]. It waits for each purge, which has a thread of its own even then: a purge reads,
-/// and one thread must not read two stores (see above).
+/// The writer for [`WorkMode::Manual`]. It waits for each purge, which still runs on the purge thread: a purge reads,
+/// and one thread must not read two stores (see the module documentation).
 struct OnCall {
     writer: Writer,
     purge: SyncSender<()>,
@@ -54,7 +54,7 @@ struct OnCall {
 impl Threads {
     pub(super) fn start(shared: &Arc<Shared>, work: Work) -> io::Result<Self> {
         let (reads, read_requests) = sync_channel(READS_WAITING_MAX);
-        // One waiting signal is enough: a purge covers all partitions.
+        // One pending signal is enough, because a purge covers all partitions.
         let (purge, purge_signals) = sync_channel(1);
         // Only used with `Work::OnCall`.
         let (done, purged) = sync_channel(1);
@@ -100,7 +100,7 @@ impl Threads {
         let on_call = &mut *on_call.lock().unwrap_or_else(PoisonError::into_inner);
         let (purge, purged) = (&on_call.purge, &on_call.purged);
         on_call.writer.write_queued(shared, None, &|| {
-            // A purger that has ended has called the fatal hook with the reason.
+            // If the purger has stopped, it has already called the fatal hook.
             if purge.send(()).is_ok() {
                 let _ended = purged.recv();
             }
@@ -149,7 +149,7 @@ impl Threads {
         self.reads = None;
         self.on_call = None;
         for handle in self.handles.drain(..).rev() {
-            // A callback may hold the last reference to the store; then this is the writer itself.
+            // A callback may hold the last reference to the store, in which case this runs on the writer thread.
             if handle.thread().id() != std::thread::current().id() && handle.join().is_err() {
                 tracing::error!("a Raft log thread panicked");
             }
@@ -167,8 +167,8 @@ fn serve_reads(shared: &Shared, requests: &Receiver<ReadRequest>) {
         } = request;
         let end = range.end.min(range.start.saturating_add(READ_ENTRIES_MAX));
         let mut records: Vec<Record> = Vec::new();
-        // raft-engine looks up where entries are and then reads there. A purge in between may have moved them, and
-        // their file may be gone or hold others.
+        // raft-engine looks up the entries' locations and then reads them. A purge in between could move the entries,
+        // and delete or recycle their file.
         let guard = shared
             .rewriting
             .lock()
@@ -195,7 +195,7 @@ fn serve_reads(shared: &Shared, requests: &Receiver<ReadRequest>) {
                 panic_text(&*panic),
             )),
         };
-        // The caller waits without a limit, so it is there unless its thread has died.
+        // The caller waits without a timeout, so this fails only if its thread has died.
         let _gone = answer.send(result);
     }
 }
@@ -255,14 +255,14 @@ fn serve_purges(
             Ok(Err(raft_engine::Error::Io(e))) => {
                 return shared.fail(&format!("rewriting old log entries failed: {e}"));
             }
-            // Old entries that can't be read stay where they are and the log grows; the node works on.
+            // Unreadable old entries stay in place, so the log grows, but the node continues to work.
             Ok(Err(e)) => tracing::error!(error = %e, "failed to purge old Raft log entries"),
             Err(panic) => {
                 let reason = panic_text(&*panic);
                 return shared.fail(&format!("rewriting old log entries failed: {reason}"));
             }
         }
-        // Fails if nobody waits for the purge: the channel is full, or has no receiver.
+        // Fails if no writer is waiting for the purge: the channel is full, or has no receiver.
         let _unwanted = done.try_send(());
     }
 }

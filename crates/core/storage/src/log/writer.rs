@@ -1,8 +1,8 @@
 //! The writer: writes all queued operations as one batch, with one sync.
 //!
-//! While it waits for the disk, callers fill the queue, so the slower the disk, the larger the batches. On a slow
-//! disk it also waits for partitions that it expects (`pace`).
-//! Nothing else writes to raft-engine's append queue. Started and ended by `threads`.
+//! While it waits for the disk, callers fill the queue, so the slower the disk, the larger the batches. On a slow disk
+//! it also lingers for partitions that it expects (`linger`). Nothing else writes to raft-engine's append queue.
+//! `threads` starts and stops it.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::fatal::panic_text;
 
-/// Bytes of entries in one batch. More would make the first callers of a batch wait for the last.
+/// Maximum bytes of entries in one batch. A larger batch would delay its first callers too much.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Every batch is synced, even one without callbacks: `tail` relies on it.
 pub(super) const SYNC: bool = true;
@@ -35,7 +35,7 @@ const BATCH_HEADER_BYTES: u64 = 16;
 struct Layout {
     /// The size of all entries so far.
     bytes: u64,
-    /// With the index, offset and length of each.
+    /// Each large entry with its index, offset and length.
     large: Vec<(Arc<TrackedEntry>, u64, u64, u32)>,
 }
 
@@ -63,7 +63,7 @@ impl Layout {
     }
 }
 
-/// What the writer keeps from one batch to the next.
+/// The writer's state and buffers, reused between batches.
 #[derive(Default)]
 pub(super) struct Writer {
     batch: LogBatch,
@@ -78,8 +78,8 @@ impl Writer {
         while wait(shared, &mut pace) && self.write_queued(shared, Some(&mut pace), purge) {}
     }
 
-    /// Writes what is queued, up to [`BATCH_BYTES_MAX`]. Calls `purge` after a batch that purged or that began a
-    /// new file. False if there was nothing, or if the log has failed.
+    /// Writes the queued operations, up to [`BATCH_BYTES_MAX`]. Calls `purge` after a batch that purged entries or
+    /// started a new file. Returns false if the queue was empty, or the log has failed.
     pub(super) fn write_queued(
         &mut self,
         shared: &Shared,
@@ -125,7 +125,8 @@ impl Writer {
     }
 }
 
-/// Waits for an operation, and for those that `pace` expects with it. False if the store is closed and the queue is empty.
+/// Waits for an operation, and for the others that `linger` expects. Returns false if the store is closed and the queue
+/// is empty.
 fn wait(shared: &Shared, pace: &mut Pace) -> bool {
     let mut front = shared.front();
     while front.queue.is_empty() {
@@ -166,7 +167,7 @@ fn take(shared: &Shared, operations: &mut Vec<Operation>) {
     }
 }
 
-/// Returns how long the disk took, if there was something to write.
+/// Writes and syncs one batch. Returns the latency, or `None` if there was nothing to write.
 fn write(
     shared: &Shared,
     batch: &mut LogBatch,
@@ -258,7 +259,7 @@ fn add(
                 .stats
                 .entries
                 .fetch_add(records.len() as u64, Relaxed);
-            // The cache in memory has these entries too. Keeping them here would keep their bytes after an eviction.
+            // The cache has these entries too. Holding them here would prevent an eviction from freeing their memory.
             records.clear();
         }
         What::Truncate { last } => {
@@ -267,8 +268,8 @@ fn add(
         What::Purge(Purged { first, empties }) => {
             batch.put(region, vec![KEY_FLOOR], first.to_le_bytes().to_vec())?;
             if *empties {
-                // Entries that were overwritten may still be in the rewrite queue. When the log is read back, they
-                // would be valid again, as the entries that replaced them are purged.
+                // Overwritten entries may still be in the rewrite queue. Recovery would treat them as valid again,
+                // because the entries that replaced them are purged.
                 batch.put(region, vec![KEY_END], (*first - 1).to_le_bytes().to_vec())?;
             }
             batch.add_command(region, Command::Compact { index: *first });
@@ -287,7 +288,7 @@ fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
     if let Some(last) = operations.last() {
         front.memory.written(last.seq);
     }
-    // A notification is a system call, whether anybody waits or not.
+    // Notify only if needed, because it is a system call even without waiters.
     let was_full = front.queue_bytes > QUEUE_BYTES_MAX;
     front.queue_bytes -= operations.iter().map(|op| op.bytes).sum::<usize>();
     shared
@@ -309,7 +310,7 @@ fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
     }
 }
 
-/// Ends the log: calls the fatal hook, which in production doesn't return, then all callbacks with an error.
+/// Fails the log: calls the fatal hook, which does not return in production, and then fails all callbacks.
 fn fail(shared: &Shared, operations: Vec<Operation>, reason: &str) {
     shared.fail(reason);
     let queued = {
@@ -330,7 +331,8 @@ impl Shared {
     pub(super) fn fail(&self, reason: &str) {
         if !self.dead.load(Acquire) {
             (self.fatal)(reason);
-            // Under the lock, so that a caller either sees it or has its operation in the queue, which is failed next.
+            // Set under the lock, so that a caller either sees the flag or has already queued its operation, which is
+            // failed next.
             let _front = self.front();
             self.dead.store(true, Release);
         }
@@ -348,7 +350,7 @@ mod tests {
     use super::*;
     use crate::Work;
 
-    /// Has the writer wait with partition 0 in its queue and partition 1 expected, until `end` is called.
+    /// Asserts that a writer with partition 0 queued and partition 1 expected lingers until `end` is called.
     fn waits_until(end: impl FnOnce(&LogStore)) {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions {
@@ -356,7 +358,7 @@ mod tests {
             ..options()
         };
         let log = LogStore::open(&dir.path().join("log"), options).unwrap();
-        // So far ahead that its time does not run out.
+        // The deadline is far enough ahead that it never expires.
         let mut pace = Pace::expecting(PartitionId(1), Instant::now() + Duration::from_secs(3_600));
         append(&log, 0);
         let (shared, (ended, has_ended)) = (log.shared.clone(), channel());
@@ -372,12 +374,12 @@ mod tests {
     }
 
     #[test]
-    fn the_writer_waits_for_a_partition_that_it_expects() {
+    fn writer_lingers_until_expected_partition_arrives() {
         waits_until(|log| append(log, 1));
     }
 
     #[test]
-    fn the_write_count_and_deferred_values_are_stored_with_the_next_batch() {
+    fn write_count_and_deferred_values_are_stored_with_next_batch() {
         let dir = tempfile::tempdir().unwrap();
         let open = || LogStore::open(&dir.path().join("log"), options()).unwrap();
         let (log, key) = (open(), StateKey::KNOWN_COMMIT);
@@ -396,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_is_closed_writes_what_it_has() {
+    fn closing_the_log_ends_the_linger() {
         waits_until(|log| {
             log.shared.front().closed = true;
             log.shared.work.notify_all();

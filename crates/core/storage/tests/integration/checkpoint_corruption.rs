@@ -1,4 +1,4 @@
-//! Opening checkpoints after bits have flipped in sled's pages.
+//! Tests of opening checkpoints after bit flips in sled's pages.
 #![cfg(test)]
 
 use std::fs;
@@ -70,7 +70,7 @@ fn create_corrupt_store(dir: &Path, corrupt: &[u64]) {
 }
 
 #[test]
-fn a_corrupt_older_generation_does_not_fail_the_next_save() {
+fn corrupt_older_generation_does_not_fail_next_save() {
     let parent = tempfile::tempdir().unwrap();
     let dir = parent.path().join("checkpoints");
     create_corrupt_store(&dir, &[1]);
@@ -87,7 +87,7 @@ fn a_corrupt_older_generation_does_not_fail_the_next_save() {
 }
 
 #[test]
-fn the_older_generation_replaces_a_corrupt_newer_one() {
+fn older_generation_replaces_corrupt_newer_one() {
     let parent = tempfile::tempdir().unwrap();
     let dir = parent.path().join("checkpoints");
     create_corrupt_store(&dir, &[2]);
@@ -97,7 +97,7 @@ fn the_older_generation_replaces_a_corrupt_newer_one() {
 }
 
 #[test]
-fn a_partition_without_an_intact_generation_fails_to_load() {
+fn partition_without_intact_generation_fails_to_load() {
     for (id, corrupt) in [(PARTITION, &[1, 2][..]), (OTHER_PARTITION, &[3])] {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("checkpoints");

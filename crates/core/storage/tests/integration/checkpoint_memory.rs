@@ -1,9 +1,9 @@
-//! What a large checkpoint costs in memory while it is saved:
-//! `cargo test --release -p levada-storage --test integration checkpoint_memory -- --ignored --nocapture`.
+//! Measures the memory usage of saving a large checkpoint: `cargo test --release -p levada-storage --test integration
+//! checkpoint_memory -- --ignored --nocapture`.
 //!
-//! Prints; asserts nothing, for allocators differ.
+//! It only prints the results, because they depend on the allocator.
 #![allow(clippy::print_stdout, reason = "its output is the point")]
-#![allow(clippy::disallowed_types, reason = "it asks the machine")]
+#![allow(clippy::disallowed_types, reason = "it measures real time")]
 
 use bytes::{BufMut, Bytes, BytesMut};
 use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
@@ -11,7 +11,7 @@ use levada_types::PartitionId;
 
 const ROWS: u64 = 1_100_000;
 const VALUE_BYTES: usize = 250;
-/// One row in so many changes between two saves.
+/// One in this many rows changes between two saves.
 const CHANGED_ONE_IN: u64 = 10;
 
 fn resident_mib() -> usize {
@@ -43,7 +43,7 @@ fn rows(version: u64) -> Vec<(Bytes, Bytes)> {
 
 #[test]
 #[ignore = "takes gigabytes"]
-fn a_million_rows() {
+fn measure_memory_of_saving_a_million_rows() {
     let dir = tempfile::tempdir().expect("a directory");
     let store = CheckpointStore::open(dir.path()).expect("opened");
     for save in 1..=4 {
@@ -67,6 +67,9 @@ fn a_million_rows() {
     println!("closed: {} MiB", resident_mib());
     let store = CheckpointStore::open(dir.path()).expect("opened");
     println!("opened: {} MiB", resident_mib());
-    let loaded = store.load(PartitionId(0)).expect("loaded").expect("whole");
+    let loaded = store
+        .load(PartitionId(0))
+        .expect("loaded")
+        .expect("a checkpoint");
     println!("loaded {} rows: {} MiB", loaded.rows.len(), resident_mib());
 }

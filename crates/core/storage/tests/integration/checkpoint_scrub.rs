@@ -1,4 +1,4 @@
-//! Verifying and replacing the checkpoints of an open store.
+//! Tests of verifying and replacing the checkpoints of an open store.
 #![cfg(test)]
 
 use std::cell::Cell;
@@ -100,7 +100,7 @@ fn saves_during_a_verification_are_not_damage() {
 }
 
 #[test]
-fn a_failed_verification_or_replacement_leaves_the_store_in_use() {
+fn failed_verification_or_replacement_leaves_store_usable() {
     let parent = tempfile::tempdir().unwrap();
     let (store, _) = open_with_two_generations(parent.path());
     let full = store.verify(u64::MAX, &|_| Ok(())).unwrap_err();

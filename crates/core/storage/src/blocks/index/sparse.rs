@@ -9,11 +9,13 @@ use crate::blocks::segment::{Place, Segment};
 
 /// A segment is sparse if less than one in this many of its bytes is live.
 const SPARSE_DIVISOR: u64 = 4;
-/// A linked log file is sparse below this share. Its other entries would otherwise stay for a stream's whole retention.
+/// A linked log file is sparse if less than this percentage is live. Its other entries would otherwise stay for a
+/// stream's whole retention period.
 const LOG_LIVE_PERCENT_MIN: u64 = 60;
-/// Segments that are small but not sparse are left alone up to this many: each restart begins a new one.
+/// Maximum number of small segments before they are merged, even if they are not sparse. Each restart creates a new
+/// one.
 const SMALL_SEGMENTS_MAX: usize = 32;
-/// The segment that is being written can be sparse once it has this size.
+/// The open segment can count as sparse only once it has reached this size.
 const OPEN_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 /// A full segment is compacted in this many steps, of 4 MiB each.
 const STEPS_PER_SEGMENT: u64 = 16;
@@ -46,7 +48,7 @@ impl Index {
         };
         let is_due = |since| now.duration_since(since) >= options.copy_delay;
         let is_urgent = |s: &Segment| {
-            // The open segment is small at first, and would be replaced again and again.
+            // The open segment is small at first, and would otherwise be compacted repeatedly.
             let bytes = if s.sealed { s.bytes } else { segment_bytes };
             let dead_bytes = s.bytes.saturating_sub(s.live_bytes);
             !s.is_shared && headroom.pressure.justifies(dead_bytes, bytes)
@@ -69,7 +71,7 @@ impl Index {
             .map(|(number, _)| *number)
     }
 
-    /// The last blocks of a segment, in the order of their keys.
+    /// Selects the last blocks of a segment for the next compaction step, sorted by key.
     pub(in crate::blocks) fn next_step(&self, number: u64, options: &BlockOptions) -> Step {
         let mut step = Step::default();
         let Some(segment) = self.segments.get(&number) else {
@@ -79,7 +81,7 @@ impl Index {
         for (key, id) in segment.live.iter().rev() {
             let block = self.blocks.get(id);
             let current = block.and_then(|block| Some((block.put, block.place.as_ref()?)));
-            // An older copy of a block stays until the new one is durable.
+            // An older version of a block stays until the new one is durable.
             let Some((put, place)) = current
                 .filter(|(_, place)| place.extents().any(|at| (at.0, at.1) == (number, *key)))
             else {
@@ -96,7 +98,7 @@ impl Index {
         step
     }
 
-    /// Ends a step whose blocks were copied. Returns the file, if it should be truncated to `start`.
+    /// Finishes a step whose blocks were copied. Returns the file's path if it should be truncated to `start`.
     pub(in crate::blocks) fn end_step(&mut self, number: u64, start: u64) -> Option<PathBuf> {
         let segment = self.segments.get_mut(&number)?;
         segment.blocked_by = segment.live.range(start..).next_back().map(|(key, _)| *key);
@@ -118,7 +120,7 @@ impl Index {
 /// The blocks that one step of a compaction moves.
 #[derive(Default)]
 pub(in crate::blocks) struct Step {
-    /// With the number of each block's `put`.
+    /// The put number and location of each block.
     pub(in crate::blocks) blocks: Vec<(u64, Place)>,
     /// The offset from which the segment is unused afterwards.
     pub(in crate::blocks) start: u64,

@@ -1,4 +1,4 @@
-//! Linked blocks with a real log, which purges and recycles its files.
+//! Tests of linked blocks with a real log, which purges and recycles its files.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -171,7 +171,7 @@ fn payloads_are_written_once_and_outlive_the_log() {
 }
 
 #[test]
-fn unsynced_payloads_and_those_among_other_traffic_are_copied() {
+fn unsynced_or_sparse_payloads_are_copied_instead_of_linked() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
     let stores = Stores::open(dir.path(), &disk, false, NEVER);
     stores.append(0, 10);
@@ -199,7 +199,7 @@ fn sparse_log_files_are_released() {
 }
 
 #[test]
-fn a_full_disk_compacts_linked_files_once_the_log_has_released_them() {
+fn full_disk_compacts_linked_files_after_log_releases_them() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
     let stores = Stores::open(dir.path(), &disk, false, NEVER);
     // Three log files, which is below the purge threshold.

@@ -19,7 +19,7 @@ impl Writer {
             let mut index = self.shared.index();
             index.extend_segment(segment, current.offset, true);
         }
-        // Releases the old copies of replaced blocks.
+        // Releases the old versions of replaced blocks.
         self.sync_dirty()?;
         let step = self.shared.index().next_step(segment, &self.shared.options);
         for (put, place) in step.blocks {
@@ -49,14 +49,14 @@ impl Writer {
         };
         self.shared.index().publish(&self.shared.stats);
         let file = self.shared.options.disk.open(&path, true);
-        // The space is then freed by a later step, or after the next start.
+        // After a failure, the space is freed by a later step or after the next start.
         if let Err(error) = file.and_then(|file| file.truncate(step.start)) {
             tracing::warn!(path = %path.display(), %error, "failed to truncate a segment file");
         }
         Ok(())
     }
 
-    /// A block stays linked, unless `segment` is its log file.
+    /// Reads a block for compaction. It stays linked, unless `segment` is the log file that it links to.
     fn read_for_move(&self, segment: u64, place: &Place) -> Result<StoredForm, BlockError> {
         let (id, seal) = (place.header.id, self.shared.options.seal.as_deref());
         let linked = place.linked.clone().filter(|(log, _)| *log != segment);

@@ -17,7 +17,7 @@ use crate::log::location::LogFile;
 /// How long a block waits for the log to sync its payloads. After that, they are copied.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What is written for a block.
+/// The data that is written for a block: its full records, or a link to the log.
 pub(super) struct StoredForm {
     pub(super) records: BlockRecords,
     pub(super) link: Option<Link>,

@@ -1,4 +1,4 @@
-//! Tests of the appender: on the real disk, and on one that is strict about its sectors.
+//! Tests of the appender, on the real disk and on a file that enforces sector alignment.
 
 use std::sync::Mutex;
 
@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use super::*;
 use crate::disk::RealDisk;
 
-/// What a recycled file holds from its earlier use.
+/// The filler byte that simulates the old contents of a recycled file.
 const STALE: u8 = 0xEE;
 
-/// A file that refuses what a disk with these sectors would, and notes how long the other writes were.
+/// A file that rejects unaligned writes, like direct I/O, and records the lengths of the others.
 struct Strict {
     file: Arc<dyn DiskFile>,
     sector: usize,
@@ -28,27 +28,27 @@ impl DiskFile for Strict {
     }
 
     fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
-        unreachable!("it is open to be written")
+        unreachable!("a direct file is only written")
     }
 
     fn truncate(&self, _: u64) -> io::Result<()> {
-        unreachable!("it is open to be written")
+        unreachable!("a direct file is only written")
     }
 
     fn allocate(&self, _: u64, _: u64) -> io::Result<()> {
-        unreachable!("it is open to be written")
+        unreachable!("a direct file is only written")
     }
 
     fn size(&self) -> io::Result<u64> {
-        unreachable!("it is open to be written")
+        unreachable!("a direct file is only written")
     }
 
     fn sync(&self) -> io::Result<()> {
-        unreachable!("it is open to be written")
+        unreachable!("a direct file is only written")
     }
 }
 
-/// A file on the real disk, and what it must hold.
+/// A file on the real disk, and its expected contents.
 struct Rig {
     dir: tempfile::TempDir,
     appender: Appender,
@@ -85,7 +85,7 @@ impl Rig {
 
     fn append(&mut self, len: usize) {
         let at = self.written.len();
-        // Neither zero nor stale, and with a period that is no page's.
+        // Never zero or `STALE`, and with a period that does not divide the page size.
         self.written
             .extend((at..at + len).map(|n| (n % 199 + 1) as u8));
         let bytes = &self.written[at..];
@@ -97,11 +97,11 @@ impl Rig {
     fn allocate(&mut self, len: usize) {
         let allocated = self.appender.allocate(self.size as u64, len as u64);
         allocated.unwrap();
-        // Not every file system can.
+        // Not every file system supports preallocation.
         self.size = self.appender.file.size().unwrap() as usize;
     }
 
-    /// Reads through the cache, which therefore holds the page that is written next.
+    /// Verifies the file. Reading it also loads the next page to be written into the page cache.
     fn check(&self) {
         let found = std::fs::read(self.dir.path().join("file")).unwrap();
         assert_eq!(found.len(), self.size);
@@ -137,7 +137,7 @@ proptest! {
     })]
 
     #[test]
-    fn a_file_has_what_was_written_and_is_no_longer(
+    fn file_matches_writes_after_random_operations(
         stale_bytes in 0..12 * PAGE_BYTES,
         steps in prop::collection::vec(step(), 1..20),
     ) {
@@ -158,7 +158,7 @@ proptest! {
 }
 
 #[test]
-fn whole_pages_go_past_the_cache_in_bounded_writes() {
+fn direct_writes_are_page_aligned_and_bounded() {
     let mut rig = Rig::new(2 * PAGE_BYTES);
     let disk = rig.with_sectors(PAGE_BYTES);
     for len in [100, PAGE_BYTES, WRITE_BYTES_MAX + PAGE_BYTES] {
@@ -170,7 +170,7 @@ fn whole_pages_go_past_the_cache_in_bounded_writes() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn small_writes_to_new_pages_take_zeros_along_as_far_as_the_file_goes() {
+fn small_writes_zero_ahead_up_to_the_end_of_the_file() {
     let mut rig = Rig::new(0);
     let disk = rig.with_sectors(PAGE_BYTES);
     rig.allocate(AHEAD_BYTES + 5 * PAGE_BYTES + 10);
@@ -183,7 +183,7 @@ fn small_writes_to_new_pages_take_zeros_along_as_far_as_the_file_goes() {
 }
 
 #[test]
-fn a_disk_with_larger_sectors_is_written_through_the_cache() {
+fn larger_sector_size_falls_back_to_buffered_writes() {
     let mut rig = Rig::new(16 * PAGE_BYTES);
     let disk = rig.with_sectors(4 * PAGE_BYTES);
     for len in [4 * PAGE_BYTES - 10, 100, 4 * PAGE_BYTES] {

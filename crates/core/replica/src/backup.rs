@@ -15,18 +15,18 @@ use prost::Message as _;
 
 use crate::proto;
 
-/// The term of a restored partition's last entry and vote. The first election begins a higher one.
+/// The term of a restored partition's last entry and vote. The first election starts a higher term.
 const FIRST_TERM: u64 = 1;
 
-/// The state of a partition at one applied entry. Its blocks stay readable while it lives.
+/// The state of a partition at one applied entry. Its blocks stay pinned until this value is dropped.
 pub struct Frozen {
-    /// The entry.
+    /// Index of the last entry that the state includes.
     pub applied_index: u64,
-    /// The state's rows, in order of their keys.
+    /// The state's rows, sorted by key.
     pub rows: Vec<(Bytes, Bytes)>,
-    /// The blocks that the rows name.
+    /// The blocks that the rows refer to.
     pub blocks: Vec<BlockId>,
-    /// The tiered objects that the rows name. They are not pinned.
+    /// The tiered objects that the rows refer to. They are not pinned.
     pub objects: Vec<TieredObject>,
     pub(crate) _pin: PinGuard,
 }
@@ -40,8 +40,8 @@ pub struct CutPoint {
     pub(crate) frozen: OnceLock<Arc<Frozen>>,
 }
 
-/// Writes a partition's state as that of a group whose only member is `node`, at `address`. The blocks that the
-/// rows name must be on disk already. Blocks the thread.
+/// Writes a partition's state as a group whose only member is `node`, at `address`. The blocks that the rows refer to
+/// must already be on disk. Blocks the thread.
 pub fn lay_down(
     (node, address): (NodeId, &str),
     partition: PartitionId,
@@ -69,7 +69,7 @@ pub fn lay_down(
         membership: Some(membership),
     };
     let meta = CheckpointMeta {
-        // The log counts from 1, Raft from 0.
+        // Log store indexes start at 1, Raft indexes at 0.
         applied_index: applied_index + 1,
         opaque: meta.encode_to_vec().into(),
     };
@@ -90,7 +90,7 @@ pub fn lay_down(
 fn put(log: &LogStore, partition: PartitionId, key: StateKey, value: Vec<u8>) -> io::Result<()> {
     let (tx, rx) = sync_channel(1);
     let done = move |result| {
-        // The receiver waits right below.
+        // Cannot fail: the receiver waits below.
         let _ = tx.send(result);
     };
     log.put_state(partition, key, value.into(), Box::new(done));

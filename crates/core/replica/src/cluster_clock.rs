@@ -10,9 +10,10 @@ use levada_types::{Timestamp, boxed};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// A wall clock that differs by more from what the monotonic clock predicts has jumped.
+/// The wall clock has jumped if it differs by more than this from the value predicted by the monotonic clock.
 const JUMP_MS_MIN: u64 = 100;
-/// If the majority's clocks are this close together, and this node's wall clock is among them, it is the time.
+/// If the majority's clocks are within this range, and this node's wall clock is among them, it is used as cluster
+/// time.
 const PRECISE_MS_MAX: u64 = 100;
 /// A cluster starts only if the clocks of a majority are this close together.
 const START_SPREAD_MS_MAX: u64 = 10_000;
@@ -22,9 +23,9 @@ const SKEW_MS_MAX: u64 = 2_000;
 /// One reading of another member's clocks.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockSample {
-    /// Its wall clock.
+    /// The member's wall clock.
     pub wall: Timestamp,
-    /// Its cluster time, if it has a verified one.
+    /// The member's cluster time, if it is verified.
     pub cluster_time: Option<Timestamp>,
     /// When the request was sent.
     pub sent: Instant,
@@ -32,7 +33,7 @@ pub struct ClockSample {
     pub received: Instant,
 }
 
-/// The three clocks at the latest adjustment.
+/// Readings of the three clocks at the latest adjustment.
 #[derive(Clone, Copy, Debug)]
 struct Anchor {
     cluster: Timestamp,
@@ -44,7 +45,7 @@ struct Anchor {
 struct State {
     /// None until this node has learned the cluster time.
     anchor: Option<Anchor>,
-    /// A single node is its own majority, and follows its wall clock at once.
+    /// A single node is its own majority, and follows its wall clock immediately.
     is_single: bool,
     is_skewed: bool,
 }
@@ -118,7 +119,8 @@ impl ClusterClock {
         self.now().unwrap_or_else(|| self.wall())
     }
 
-    /// Cluster time for a stamp. After the wall clock has jumped it is None until a majority has been asked.
+    /// Cluster time for timestamping an entry. After a jump of the wall clock, returns `None` until a majority has been
+    /// sampled.
     pub fn verified(&self) -> Option<Timestamp> {
         match self.read() {
             Reading::Unknown | Reading::Unverified(_) => None,
@@ -138,7 +140,7 @@ impl ClusterClock {
         let _ = self.is_known.subscribe().wait_for(|known| *known).await;
     }
 
-    /// Waits until a reader has noticed a jump of the wall clock. For one caller.
+    /// Waits until a reader has detected a jump of the wall clock. Supports only one waiter.
     #[boxed]
     pub async fn wait_for_jump(&self) {
         self.jumped.notified().await;
@@ -204,7 +206,7 @@ fn majority_range(
     own: Timestamp,
     samples: &[ClockSample],
 ) -> Option<(Timestamp, Timestamp)> {
-    /// Two values were rounded down to milliseconds.
+    /// Allows for the rounding of two timestamps down to milliseconds.
     const ROUNDING: Duration = Duration::from_millis(2);
     let sorted = |bound: fn(&ClockSample) -> Timestamp| {
         let mut times: Vec<_> = samples.iter().map(bound).chain([own]).collect();
@@ -252,7 +254,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_jump_of_the_local_clock_stops_stamps_until_the_majority_overrules_it() {
+    async fn local_clock_jump_suspends_timestamps_until_majority_is_sampled() {
         for wrong in [TRUE + WEEK, TRUE - WEEK] {
             let (clock, wall) = clock(TRUE, 3);
             clock.adjust(3, &[sample(TRUE)]);
@@ -270,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_minority_cannot_move_time_even_if_only_it_responds() {
+    async fn minority_cannot_move_cluster_time() {
         let (clock, _) = clock(TRUE, 5);
         clock.adjust(5, &[sample(TRUE); 2]);
         for wrong in [0, TRUE + WEEK, u64::MAX] {
@@ -280,7 +282,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_majority_moves_time_in_both_directions() {
+    async fn majority_moves_cluster_time_in_both_directions() {
         let (clock, _) = clock(TRUE, 3);
         for time in [TRUE, TRUE + WEEK, TRUE - WEEK] {
             clock.adjust(3, &[sample(time); 2]);
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_starting_node_needs_an_agreeing_majority_or_a_running_peer() {
+    async fn starting_node_needs_agreeing_majority_or_running_peer() {
         let (clock, _) = clock(TRUE + WEEK, 3);
         clock.adjust(3, &[sample(TRUE)]);
         assert!(!clock.is_known() && clock.now().is_none());
@@ -314,7 +316,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn adjustments_lose_no_time() {
+    async fn repeated_adjustments_do_not_accumulate_rounding_error() {
         let (clock, wall) = clock(TRUE, 3);
         clock.adjust(3, &[sample(TRUE)]);
         wall.store(TRUE + WEEK, Relaxed);
@@ -326,7 +328,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_single_node_follows_its_wall_clock() {
+    async fn single_node_follows_its_wall_clock() {
         let (clock, wall) = clock(TRUE, 1);
         clock.adjust(1, &[]);
         wall.store(TRUE + WEEK, Relaxed);

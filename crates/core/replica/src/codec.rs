@@ -1,4 +1,4 @@
-//! openraft's types to and from `proto/levada/v1/raft.proto`, for the log and for the peers.
+//! Converts openraft's types to and from the messages of `proto/levada/v1/raft.proto`, for the log and for peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,12 +18,12 @@ pub(crate) type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub(crate) type Stored = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 type LeaderId = openraft::type_config::alias::LeaderIdOf<TypeConfig>;
 
-/// The error for bytes from the disk or a peer that are no valid message.
+/// The error for bytes from the disk or a peer that do not decode to a valid message.
 pub(crate) fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("malformed {what}"))
 }
 
-/// An error of loading a replica. Only damage has the kind `InvalidData`.
+/// Wraps an error from loading a replica. Only data corruption gets the kind `InvalidData`.
 pub(crate) fn load_error(
     is_damage: bool,
     error: impl std::error::Error + Send + Sync + 'static,

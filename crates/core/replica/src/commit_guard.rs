@@ -1,7 +1,7 @@
 //! Detects that a replica or its leader has lost committed entries, which Raft assumes to be impossible (ADR 83).
 //!
-//! Each replica stores the last commit that it knows with its next write. Raft never reads that value: it is only compared
-//! with what leaders send.
+//! Each replica stores its last known commit along with its next write. Raft never reads that value: it is only
+//! compared with what leaders send.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,7 +36,7 @@ fn stored<M: prost::Message + Default>(
     M::decode(log.state(partition, key)?).ok()
 }
 
-/// The guard of one replica.
+/// Checks a leader's requests against the last commit that one replica knows.
 pub(crate) struct CommitGuard {
     partition: PartitionId,
     log: Arc<LogStore>,
@@ -102,7 +102,7 @@ impl CommitGuard {
 pub struct KnownCommits(BTreeMap<PartitionId, Option<proto::LogId>>);
 
 impl KnownCommits {
-    /// Reads them. The catalog is always included.
+    /// Reads the known commits from the log. The catalog is always included.
     pub fn of(log: &LogStore) -> Self {
         let mut partitions = log.partitions();
         partitions.retain(|id| !removed_copies::is_mark(*id) && removed_copies::has_copy(*id, log));
@@ -111,12 +111,13 @@ impl KnownCommits {
         Self(partitions.into_iter().map(commit).collect())
     }
 
-    /// The partitions.
+    /// The partitions that have a replica in the log.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.0.keys().copied()
     }
 
-    /// Asks a peer about one partition. Returns `None` unless the peer leads it and has just reached a majority.
+    /// Queries a peer about one partition. Returns `None` unless the peer is its leader and has just reached a
+    /// majority.
     pub async fn verify(&self, peer: &Peer, partition: PartitionId) -> Option<CommitStatus> {
         let committed = self.0.get(&partition).copied().flatten();
         let request = proto::ReadIndexRequest {
@@ -137,9 +138,9 @@ impl KnownCommits {
 /// Whether a partition's leader has a committed entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitStatus {
-    /// It has.
+    /// The leader's log contains the entry.
     Retained,
-    /// It has not.
+    /// The leader's log lacks the entry.
     Lost,
     /// The leader has purged that part of its log, or runs an older version.
     Unknown,
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_conflict_if_a_later_term_does_not_have_a_later_index() {
+    fn entries_conflict_if_later_term_does_not_have_later_index() {
         for other in [id(5, 10), id(5, 9), id(3, 10), id(3, 11)] {
             assert!(conflicts(&id(4, 10), &other) && conflicts(&other, &id(4, 10)));
         }
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_current_leader_without_the_commit_fences_the_node() {
+    fn only_current_leader_lacking_the_commit_fences_the_node() {
         let dir = tempfile::tempdir().unwrap();
         let log = Arc::new(LogStore::open(&dir.path().join("log"), LogOptions::default()).unwrap());
         let roster = Arc::new(Roster::unchecked(Identity {

@@ -1,4 +1,4 @@
-//! openraft's types as Levada fills them in, and its timing.
+//! Levada's type configuration for openraft, and the timing of Raft groups.
 
 use std::fmt;
 
@@ -10,7 +10,8 @@ use openraft::impls::BasicNode;
 use crate::host::Host;
 
 openraft::declare_raft_types!(
-    /// The types of every group: an entry holds stamped proposals, and applying it returns the outcomes of each.
+    /// openraft's type configuration. An entry holds a batch of proposals, and applying it returns the outcomes of
+    /// each.
     pub TypeConfig:
         D = Command,
         R = Vec<Vec<Outcome>>,
@@ -18,17 +19,17 @@ openraft::declare_raft_types!(
         Node = BasicNode,
 );
 
-/// One entry's body: encoded proposals, each of its own lane, with the leader's stamp.
+/// The payload of a log entry: a batch of encoded proposals, and the leader's timestamp.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Command {
-    /// The leader's time at proposing.
+    /// The leader's time when it proposed the entry.
     pub at: Timestamp,
-    /// Each an encoded `levada_engine::proto::Proposal`, applied in this order.
+    /// Encoded `levada_engine::proto::Proposal` messages, applied in this order.
     pub proposals: Vec<Bytes>,
 }
 
 impl Command {
-    /// Bytes of its proposals.
+    /// Total size of the proposals in bytes.
     pub(crate) fn len(&self) -> usize {
         self.proposals.iter().map(Bytes::len).sum()
     }
@@ -46,19 +47,21 @@ impl fmt::Display for Command {
     }
 }
 
-/// Timing and bounds of a node's groups.
+/// Timing and limits of a node's Raft groups.
 #[derive(Clone, Debug)]
 pub struct ReplicaOptions {
-    /// Interval between a leader's heartbeats. All groups of a node send theirs at one time; see [`Replicas::beat`].
+    /// Interval between a leader's heartbeats. All groups of a node send theirs together; see
+    /// [`Replicas::run_heartbeats`].
     ///
-    /// [`Replicas::beat`]: crate::Replicas::beat
+    /// [`Replicas::run_heartbeats`]: crate::Replicas::run_heartbeats
     pub heartbeat_ms: u64,
-    /// A follower waits for at least this long beyond its leader's lease before it stands for election.
+    /// Minimum election timeout: how long a follower waits after its leader's lease has expired before it starts an
+    /// election.
     pub election_timeout_min_ms: u64,
-    /// And at most this long; also the length of the leader's lease.
+    /// Maximum election timeout, and also the duration of the leader's lease.
     pub election_timeout_max_ms: u64,
-    /// Entries that one AppendEntries carries at most. The log reads up to 1 MiB of them at one time, or one longer
-    /// entry: a record of a stream may have 10 MiB.
+    /// Maximum number of entries in one AppendEntries request. A read from the log also stops at 1 MiB, but always
+    /// returns at least one entry: a stream record can be up to 10 MiB.
     pub entries_per_append_max: u64,
     /// The machine that the groups run on.
     pub host: Host,
@@ -68,9 +71,9 @@ pub struct ReplicaOptions {
 
 impl Default for ReplicaOptions {
     fn default() -> Self {
-        // A killed leader is replaced at once, by the broken connection (`Replicas::peer_died`); a frozen
-        // one when the lease has run out and its peers have noticed the silence, or else after the lease
-        // and one time-out: at most 1.4 s. Of three heartbeats in a lease one may be lost.
+        // A killed leader is replaced as soon as its connection breaks (`Replicas::peer_died`). A frozen leader is
+        // replaced once its lease has expired and its peers have detected the silence, and at the latest after the
+        // lease plus one election timeout (1.4 s). One of the three heartbeats per lease may be lost.
         Self {
             heartbeat_ms: 230,
             election_timeout_min_ms: 500,
@@ -82,33 +85,33 @@ impl Default for ReplicaOptions {
     }
 }
 
-/// How long a heartbeat may take, in milliseconds. openraft also derives its tick from it, 13/64: time-outs are
-/// checked every 81 ms, in each group that has not heard of its leader (`Group::watch_for_elections`).
+/// Timeout of a heartbeat, in milliseconds. openraft also derives its tick from it (13/64), so election timeouts are
+/// checked every 81 ms in each group that has received no heartbeat (`Group::update_election_timer`).
 const CALL_TIMEOUT_MS: u64 = 400;
 
 impl ReplicaOptions {
     pub(crate) fn raft_config(&self) -> openraft::Config {
         openraft::Config {
             cluster_name: "levada".into(),
-            // `Replicas::beat` sends the heartbeats of all groups together. openraft would send each group's at a time
-            // of its own: a packet and a wake-up for each.
+            // `Replicas::run_heartbeats` sends the heartbeats of all groups together. openraft would send each group's
+            // separately, at the cost of a packet and a wake-up each.
             enable_heartbeat: false,
             heartbeat_interval: CALL_TIMEOUT_MS,
             election_timeout_min: self.election_timeout_min_ms,
             election_timeout_max: self.election_timeout_max_ms,
             max_payload_entries: self.entries_per_append_max,
-            // Checkpoints and purges are made by `Group::checkpoint`, by bytes and not by entries.
+            // `Group::checkpoint` triggers checkpoints and purges, based on bytes rather than on the number of entries.
             snapshot_policy: openraft::SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             replication_lag_threshold: u64::MAX,
-            // A snapshot is sent in parts that each have their own time-out.
+            // A snapshot is sent in chunks, each with its own timeout.
             install_snapshot_timeout: 600_000,
             enable_pre_vote: Some(true),
-            // After a restart the state machine is behind the log, and how far the log is committed is not
-            // stored: a restarted leader must win an election to learn it.
+            // After a restart the state machine is behind the log, and the commit index is not stored. A restarted
+            // leader must win an election to learn it.
             enable_leader_restore: Some(false),
-            // Calls to a peer that cannot be reached fail at once, so trying often costs little. With a growing
-            // pause a peer that is back would be sent nothing for up to a second.
+            // Calls to an unreachable peer fail immediately, so frequent retries are cheap. With exponential backoff, a
+            // recovered peer would receive nothing for up to a second.
             backoff: "100ms 100ms 100ms".into(),
             ..Default::default()
         }

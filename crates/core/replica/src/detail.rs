@@ -1,4 +1,4 @@
-//! The Raft state of one replica, to find out why a group makes no progress.
+//! The Raft state of one replica, for diagnosing a group that makes no progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,28 +14,28 @@ use crate::group::leader_of;
 pub struct GroupDetail {
     /// Leader, follower, candidate or learner.
     pub role: String,
-    /// For whom it voted, in which term, and whether a majority did.
+    /// The replica's vote: the term, the candidate, and whether a majority has granted it.
     pub vote: String,
-    /// The leader that it knows.
+    /// The current leader, if known.
     pub leader: Option<NodeId>,
-    /// The last entry in its log.
+    /// Index of the last log entry.
     pub last_log_index: Option<u64>,
-    /// The last entry that it knows to be committed.
+    /// Index of the last entry that is known to be committed.
     pub committed_index: Option<u64>,
-    /// The last entry that it applied.
+    /// Index of the last applied entry.
     pub applied_index: Option<u64>,
-    /// The last entry that is not in its log any more.
+    /// Index of the last purged entry.
     pub purged_index: Option<u64>,
-    /// The voters by the last change of members in its log, committed or not; two sets in a change that is half
-    /// done. An election and a commit need a majority of each.
+    /// The voters of the latest membership in the log, committed or not. There are two sets during joint consensus, and
+    /// elections and commits then need a majority of each.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// Members that don't vote.
+    /// Non-voting members.
     pub learners: BTreeSet<NodeId>,
-    /// The entry with that change.
+    /// Index of the latest membership entry.
     pub members_index: Option<u64>,
-    /// The last such entry that it knows to be committed.
+    /// Index of the latest membership entry that is known to be committed.
     pub members_committed_index: Option<u64>,
-    /// If it leads: how far each member's log is known to reach.
+    /// On the leader: the match index of each member.
     pub matched: BTreeMap<NodeId, Option<u64>>,
 }
 
@@ -65,7 +65,7 @@ impl GroupDetail {
         }
     }
 
-    /// The sets of voters in which the nodes that answer are no majority: elections and commits wait for these.
+    /// The voter sets in which the reachable nodes are not a majority. Each of them blocks elections and commits.
     pub fn lacks(&self, answers: impl Fn(NodeId) -> bool) -> Vec<&BTreeSet<NodeId>> {
         let has_majority = |set: &&BTreeSet<NodeId>| {
             2 * set.iter().filter(|node| answers(**node)).count() > set.len()
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_change_of_members_waits_for_both_majorities() {
+    fn joint_consensus_needs_both_majorities() {
         let half = detail(&[&[1, 2, 3], &[2, 3, 4]]);
         assert!(half.lacks(|node| node.0 > 1).is_empty());
         let old = BTreeSet::from([NodeId(1), NodeId(2), NodeId(3)]);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn one_line_says_it() {
+    fn display_formats_state_on_one_line() {
         assert_eq!(
             detail(&[&[1, 2], &[2, 3]]).to_string(),
             "follower, vote T3-N1:uncommitted, leader none, log none..12, committed 9, applied 9, voters {n1 n2} \

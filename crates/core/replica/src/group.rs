@@ -39,22 +39,22 @@ pub use cut::WriteBarrier;
 pub use events::{Events, Pending};
 pub use row_changes::{RowChanges, RowKey, RowWatch};
 
-/// How a proposal failed.
+/// Why a proposal failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ProposeError {
-    /// This node does not lead the partition; nothing was written. The leader, as far as is known.
+    /// This node is not the partition's leader; nothing was written. Contains the leader, if known.
     #[error("this node is not the partition's leader")]
     NotLeader(Option<NodeId>),
-    /// Leadership was lost before the entry was committed: it may still be applied. Propose it again with
-    /// the same origin and sequence.
+    /// Leadership was lost before the entry was committed, so it may still be applied. Retry with the same origin and
+    /// sequence.
     #[error(
         "this node lost leadership before the write was committed; the write may still be applied"
     )]
     Unknown,
-    /// This node has no verified time to stamp the entry with; nothing was written.
+    /// This node has no verified cluster time for the entry's timestamp; nothing was written.
     #[error("this node has not compared its clock with a majority of the members")]
     ClockUnverified,
-    /// A new member has received nothing more of the partition for a while.
+    /// Replication to a new learner has made no progress within the timeout.
     #[error("replication to the new replica has made no progress for {} s", LEARNING_STALL.as_secs())]
     Stalled,
     /// The replica has stopped.
@@ -62,53 +62,54 @@ pub enum ProposeError {
     Stopped(String),
 }
 
-/// What an operator sees of one replica.
+/// The status of one replica, as reported to operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupStatus {
     /// The partition.
     pub partition: PartitionId,
-    /// The leader that this replica knows.
+    /// The current leader, if known.
     pub leader: Option<NodeId>,
-    /// Its term.
+    /// The current term.
     pub term: u64,
-    /// The last entry in its log.
+    /// Index of the last log entry.
     pub last_log_index: u64,
-    /// The last entry that it applied.
+    /// Index of the last applied entry.
     pub applied_index: u64,
-    /// Members that vote.
+    /// Voting members.
     pub voters: BTreeSet<NodeId>,
     /// The address of each member.
     pub addresses: BTreeMap<NodeId, String>,
-    /// Whether a change of the voters is half done.
+    /// Whether the group is in joint consensus.
     pub changing: bool,
-    /// Whether none is half done and this replica has applied the last one, which a majority has then.
+    /// Whether the group is not in joint consensus and this replica has applied the latest membership, which is thus
+    /// committed.
     pub settled: bool,
-    /// Members that do not vote yet.
+    /// Non-voting members.
     pub learners: BTreeSet<NodeId>,
-    /// If this replica leads: how far each member's log is known to reach.
+    /// On the leader: the match index of each member.
     pub matched: BTreeMap<NodeId, u64>,
 }
 
 impl GroupStatus {
-    /// Whether a replaced node is still a voter: another voter has its address. It never answers, so the group can lose
-    /// one node less than its number of voters suggests.
+    /// Whether a replaced node is still a voter, that is, another voter has the same address. A replaced node never
+    /// responds, so the group tolerates one failure fewer than its size suggests.
     pub fn has_replaced_voter(&self) -> bool {
         let addresses: BTreeSet<_> = self.voters.iter().map(|n| self.addresses.get(n)).collect();
         addresses.len() < self.voters.len()
     }
 }
 
-/// Who leads a partition, as far as one replica knows.
+/// A partition's leader and term, as known to one replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lead {
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
-    /// The last term of which this replica has a vote on its disk.
+    /// The term of the last vote that this replica has persisted.
     pub term: u64,
 }
 
-/// The leader that a replica knows. openraft takes it from the vote, which may name the replica itself although it does
-/// not lead any more: after a restart, or if its copy was removed and added again.
+/// The leader that a replica knows. openraft derives it from the vote, which can name the replica itself although it is
+/// no longer the leader: after a restart, or after the replica was removed and added again.
 pub(crate) fn leader_of(id: u64, by_vote: Option<u64>, state: ServerState) -> Option<NodeId> {
     by_vote
         .filter(|leader| *leader != id || state.is_leader())
@@ -124,7 +125,7 @@ pub struct Group {
     pub(crate) applied: Arc<Applied>,
     clock: Arc<ClusterClock>,
     events: Arc<Events>,
-    /// Parts of snapshots that members have received from this replica.
+    /// Number of snapshot chunks that this replica has delivered. Used to detect a stalled learner.
     parts_taken: Arc<AtomicU64>,
     batches: Batches,
     /// Shared by the writes in flight, and held exclusively by a [`WriteBarrier`].
@@ -133,7 +134,7 @@ pub struct Group {
     installs: Semaphore,
     commits: AtomicU64,
     commit_us_sum: AtomicU64,
-    /// A leader's heartbeat was accepted since the last beat of this node.
+    /// Whether a leader's heartbeat was accepted since this node's last heartbeat tick.
     heard_leader: AtomicBool,
     /// A term whose leader is known to have been replaced; 0 for none.
     replaced_term: AtomicU64,
@@ -181,17 +182,17 @@ impl Group {
         self.id
     }
 
-    /// What applied entries leave for the leader to do. For one listener.
+    /// The effects of applied entries that the leader must act on. Supports only one listener.
     pub fn events(&self) -> &Events {
         &self.events
     }
 
-    /// Reads the applied state; `read` must be short, as no entry is applied meanwhile.
+    /// Reads the applied state. `read` must be quick, because it blocks the application of entries.
     pub fn read<T>(&self, read: impl FnOnce(&Partition) -> T) -> T {
         self.applied.read(read)
     }
 
-    /// The partition's time now.
+    /// The partition's current time.
     pub fn now(&self) -> Timestamp {
         self.applied.now(self.clock.now().unwrap_or_default())
     }
@@ -201,12 +202,12 @@ impl Group {
         self.clock.now_or_wall()
     }
 
-    /// The last applied entry.
+    /// Index of the last applied entry.
     pub fn applied_index(&self) -> u64 {
         self.applied.last_index().unwrap_or(0)
     }
 
-    /// The last entry that is applied here and, if this replica leads, has reached every member.
+    /// Index of the last entry that is applied here and, on the leader, replicated to every member.
     pub(crate) fn settled_index(&self) -> u64 {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
@@ -215,22 +216,22 @@ impl Group {
         least.map_or(0, |id| id.index)
     }
 
-    /// Frees the memory of settled entries: nobody asks for them unless the leader changes. Done with each entry, so that the next
-    /// one gets memory that is still in the processor's cache.
+    /// Evicts replicated entries from the log's cache: they are not read again unless the leader changes. Called for
+    /// every entry, so that the next one reuses memory that is still in the CPU cache.
     pub(crate) fn release_settled(&self) {
-        // The log counts from 1, so the last settled entry stays.
+        // Log store indexes start at 1, so the last replicated entry stays cached.
         self.log.release_through(self.id, self.settled_index());
     }
 
-    /// The last entry that it knows to be committed.
+    /// Index of the last entry that is known to be committed.
     pub fn committed_index(&self) -> u64 {
         let metrics = self.raft.metrics();
         let committed = metrics.borrow_watched().local_committed;
         committed.map_or(0, |id| id.index)
     }
 
-    /// The vote by which this replica leads, as term and node, if it leads as far as it knows. Votes of one term are
-    /// ordered by node, so a second node may win an election in the same term; the first then commits nothing any more.
+    /// The term and node of this replica's vote, if it considers itself the leader. Votes within a term are ordered by
+    /// node, so a second node can win an election in the same term. The first then commits nothing more.
     pub fn leads_by_vote(&self) -> Option<(u64, NodeId)> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
@@ -239,7 +240,7 @@ impl Group {
             .then_some((m.current_term, NodeId(m.id)))
     }
 
-    /// Whether this node leads the partition, as far as it knows.
+    /// Whether this node considers itself the partition's leader.
     pub fn is_leader(&self) -> bool {
         self.raft.is_leader()
             && (self.replaced_term.load(Ordering::Acquire) == 0
@@ -266,39 +267,39 @@ impl Group {
         }
     }
 
-    /// Whether this node leads the partition and has applied all that earlier leaders committed: only
-    /// then is its state current.
+    /// Whether this node is the leader and has applied everything that earlier leaders committed. Only then is its
+    /// state current.
     pub fn leads_with_all_applied(&self) -> bool {
         let own = self.leads_by_vote();
-        // The whole vote is compared: another node may have led earlier in the same term.
+        // Compares the whole vote, because another node may have been the leader earlier in the same term.
         own.is_some() && self.applied.last_vote() == own
     }
 
-    /// Whether nothing in the log waits to be applied. A follower may apply an entry before its leader
-    /// does, so a leader that has yet to apply some does not know what another node has seen already.
+    /// Whether every entry in the log has been applied. A follower can apply an entry before its leader does, so a
+    /// leader with unapplied entries may be behind what another node has already seen.
     pub fn has_applied_its_log(&self) -> bool {
         let last = self.raft.metrics().borrow_watched().last_log_index;
         self.applied.last_index() >= last
     }
 
-    /// The leader that this replica knows.
+    /// The current leader, if known.
     pub fn leader(&self) -> Option<NodeId> {
         self.lead().leader
     }
 
-    /// Who leads, and in which term, as far as this replica knows.
+    /// The leader and the term, as known to this replica.
     pub fn lead(&self) -> Lead {
-        // The same watch as `lead_changed` uses, so that a caller that was woken by a change sees it here.
+        // Uses the same watch as `leadership_changed`, so that a caller woken by a change sees it here.
         self.lead_of(&self.raft.server_metrics().borrow_watched())
     }
 
-    /// Waits until the leader that this replica knows differs from `than`, and returns it.
+    /// Waits until the known leader differs from `previous`, and returns it.
     #[boxed]
     pub async fn leader_changed(&self, than: Option<NodeId>) -> Option<NodeId> {
         self.lead_until(|lead| lead.leader != than).await.leader
     }
 
-    /// Waits until the leader or the term differs from `than`, and returns both.
+    /// Waits until the leader or the term differs from `previous`, and returns both.
     #[boxed]
     pub async fn lead_changed(&self, than: Lead) -> Lead {
         self.lead_until(|lead| lead != than).await
@@ -317,14 +318,14 @@ impl Group {
                 () = replaced => Ok(()),
             };
             if changed.is_err() {
-                // The replica has stopped, and nothing changes any more. `end_with_replica` handles that.
+                // The replica has stopped, so nothing changes any more. `abort_on_unexpected_exit` handles that case.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Stamps and proposes an encoded `Proposal`. Returns its outcomes when it was applied here, which
-    /// is after a majority has it on disk. With `joins`, it may wait a moment to share an entry with other proposals.
+    /// Timestamps and proposes an encoded `Proposal`. Returns its outcomes once it is committed and applied on this
+    /// node. With `may_batch`, it may wait briefly to share an entry with other proposals.
     pub fn propose(
         self: &Arc<Self>,
         proposal: Bytes,
@@ -348,13 +349,13 @@ impl Group {
     async fn join(self: &Arc<Self>, proposal: Bytes) -> Result<Vec<Outcome>, ProposeError> {
         let (outcomes, must_run) = self.batches.join(proposal)?;
         if must_run {
-            // On a task of its own, as the caller may be dropped.
+            // Runs in a separate task, because the caller may be cancelled.
             let group = self.clone();
             tokio::spawn(async move {
                 group.batches.run(|proposals| group.write(proposals)).await;
             });
         }
-        // The sender is dropped without an answer only when the process ends.
+        // The sender is dropped without a reply only when the process exits.
         outcomes.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
@@ -377,8 +378,8 @@ impl Group {
         }
     }
 
-    /// Proposals that were committed through this replica since the start, and the sum of their latencies
-    /// in microseconds.
+    /// The number of proposals committed through this replica since startup, and the sum of their latencies in
+    /// microseconds.
     pub fn commits(&self) -> (u64, u64) {
         (
             self.commits.load(Ordering::Relaxed),
@@ -386,20 +387,20 @@ impl Group {
         )
     }
 
-    /// At the leader: the entry through which a reader must have applied to see all that was
-    /// acknowledged before this call. Asks a majority unless the lease holds.
+    /// Returns the index that a reader must have applied to see every write acknowledged before this call. Contacts a
+    /// majority unless the lease is valid. Leader only.
     #[boxed]
     pub async fn read_index(&self) -> Result<u64, ProposeError> {
         match self.raft.get_read_log_id(ReadPolicy::LeaseRead).await {
             Ok((read, _)) => return Ok(read.index()),
             Err(RaftError::Fatal(fatal)) => return Err(ProposeError::Stopped(fatal.to_string())),
-            // The lease has run out since the last write. Asking a majority renews it.
+            // The lease has expired since the last write. Contacting a majority renews it.
             Err(RaftError::APIError(_)) => {}
         }
         self.confirm_leadership().await
     }
 
-    /// Like [`Self::read_index`], but always asks a majority.
+    /// Like [`Self::read_index`], but always contacts a majority.
     pub(crate) async fn confirm_leadership(&self) -> Result<u64, ProposeError> {
         match self.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Ok(read.index()),
@@ -408,7 +409,7 @@ impl Group {
         }
     }
 
-    /// Waits until the entry is applied here; false at the time-out.
+    /// Waits until the entry is applied on this node. Returns false on timeout.
     #[boxed]
     pub async fn wait_applied(&self, index: u64, timeout: Duration) -> bool {
         if self.applied_index() >= index {
@@ -421,14 +422,14 @@ impl Group {
             .is_ok()
     }
 
-    /// Stands for election now.
+    /// Starts an election immediately.
     #[boxed]
     pub async fn elect(&self) {
         self.stand_for_election(false).await;
     }
 
-    /// Stands for election if a majority would vote for this replica: a leader that is only slow, and
-    /// whose leases hold, is not disturbed by a new term.
+    /// Starts an election if a pre-vote succeeds, so that a slow leader with a valid lease is not disrupted by a new
+    /// term.
     #[boxed]
     pub async fn elect_if_wanted(&self) {
         self.stand_for_election(true).await;
@@ -447,26 +448,27 @@ impl Group {
         }
     }
 
-    /// Notes that Raft has accepted a heartbeat, and so has put off its next election.
+    /// Records that Raft has accepted a heartbeat, which postpones the next election.
     pub(crate) fn note_heartbeat(&self) {
         self.heard_leader.store(true, Ordering::Relaxed);
     }
 
-    /// Runs Raft's timer only while an election may come due: it wakes the node twelve times a second for each group, and does
-    /// nothing else. Called at each beat, so the timer runs two beats after the last heartbeat, before the shortest time-out.
+    /// Enables Raft's timer only while an election may be due, because it wakes the node twelve times a second per
+    /// group and serves no other purpose. Called on every heartbeat tick, so the timer starts two ticks after the last
+    /// heartbeat, before the minimum election timeout.
     pub(crate) fn watch_for_elections(&self) {
         let is_led = self.heard_leader.swap(false, Ordering::Relaxed) || self.is_leader();
         self.raft.runtime_config().tick(!is_led);
     }
 
-    /// Ends the pause that follows a failure to send to a member.
+    /// Cancels the backoff that follows a failure to send to a member.
     pub(crate) async fn catch_up_peer(&self, node: NodeId) {
         if let Err(error) = self.raft.trigger().reset_backoff([node.0]).await {
             tracing::debug!(partition = %self.id, %error, "the replica has stopped");
         }
     }
 
-    /// Hands leadership to a member, if this node has it.
+    /// Transfers leadership to a member, if this node is the leader.
     #[boxed]
     pub async fn transfer_leader(&self, to: NodeId) {
         if let Err(error) = self.raft.trigger().transfer_leader(to.0).await {
@@ -474,7 +476,7 @@ impl Group {
         }
     }
 
-    /// Bytes of proposals that were applied here since the start.
+    /// Bytes of proposals applied on this node since startup.
     pub fn applied_bytes(&self) -> u64 {
         self.applied.applied_bytes()
     }
@@ -484,7 +486,7 @@ impl Group {
         self.applied.bytes_since_checkpoint()
     }
 
-    /// The status that an operator sees.
+    /// The status that is reported to operators.
     pub fn status(&self) -> GroupStatus {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
@@ -514,13 +516,13 @@ impl Group {
         }
     }
 
-    /// Its Raft state, to find out why the group makes no progress.
+    /// The replica's Raft state, for diagnosing a group that makes no progress.
     pub fn detail(&self) -> GroupDetail {
         GroupDetail::of(&self.raft.metrics().borrow_watched())
     }
 
-    /// Ends the process when the replica stops by itself. If the process went on, the partition's copy here would
-    /// neither answer nor vote, and its peers would not notice; after the end of the process they elect at once.
+    /// Aborts the process if the replica stops unexpectedly. Otherwise the replica would neither respond nor vote, and
+    /// its peers would not notice. When the process exits, they hold an election immediately.
     pub(crate) async fn end_with_replica(group: Arc<Self>, host: Host) {
         let mut metrics = group.raft.server_metrics();
         // The sender is dropped when Raft's task ends, for whatever reason.
@@ -540,7 +542,7 @@ impl Group {
         });
     }
 
-    /// Stops the replica. What was acknowledged is on disk already.
+    /// Stops the replica. All acknowledged writes are already on disk.
     #[boxed]
     pub async fn shutdown(&self) {
         self.stopping.store(true, Ordering::Release);

@@ -1,5 +1,4 @@
-//! What replicas need of the machine that they run on: its wall clock, a place for work that blocks, and a way to end
-//! the process.
+//! What replicas need from their host: a wall clock, a way to run blocking work, and a way to abort the process.
 
 use std::fmt;
 use std::io;
@@ -8,14 +7,14 @@ use std::sync::Arc;
 use levada_types::Timestamp;
 use tokio::task::JoinHandle;
 
-/// A machine, as far as replicas see it. The default is the one that the process runs on.
+/// The environment in which replicas run. The default is the real machine; the simulator substitutes its own.
 #[derive(Clone)]
 pub struct Host {
     /// The wall clock. It may be wrong, and it may jump.
     pub wall: Arc<dyn Fn() -> Timestamp + Send + Sync>,
-    /// Where work that blocks on the disk is done.
+    /// Where blocking disk I/O runs.
     pub blocking: Blocking,
-    /// Ends the process, after errors with which it can't go on.
+    /// Aborts the process after an unrecoverable error.
     pub end_process: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -37,17 +36,17 @@ impl fmt::Debug for Host {
     }
 }
 
-/// Where work that blocks is done.
+/// Where blocking work runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocking {
     /// On the runtime's blocking threads.
     OnThreads,
-    /// On the thread that asks for it: the simulator runs everything on one, so that the order is always the same.
+    /// On the calling thread. The simulator runs everything on one thread, so that the order is deterministic.
     InPlace,
 }
 
 impl Blocking {
-    /// Does the work and returns its result.
+    /// Runs the work and returns its result.
     ///
     /// # Errors
     /// The work panicked.
@@ -58,7 +57,7 @@ impl Blocking {
         self.start(work).result().await
     }
 
-    /// Begins the work. It is completed even if nobody waits for its result.
+    /// Starts the work. It runs to completion even if its result is never awaited.
     pub fn start<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Started<T> {
         match self {
             Self::OnThreads => Started::OnThread(tokio::task::spawn_blocking(work)),
@@ -67,17 +66,17 @@ impl Blocking {
     }
 }
 
-/// Work that was begun.
+/// A handle to blocking work that has been started.
 #[derive(Debug)]
 pub enum Started<T> {
-    /// It is done.
+    /// The work ran inline and has finished.
     Done(T),
-    /// A thread does it.
+    /// The work runs on a blocking thread.
     OnThread(JoinHandle<T>),
 }
 
 impl<T> Started<T> {
-    /// Waits for its result.
+    /// Waits for the result of the work.
     ///
     /// # Errors
     /// The work panicked.

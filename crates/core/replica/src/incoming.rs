@@ -1,7 +1,6 @@
-//! Snapshots that this node receives: collected part by part, then passed to Raft as a whole.
+//! Assembles incoming snapshots chunk by chunk, and passes each complete snapshot to Raft.
 //!
-//! Blocks are put into the block store as they arrive and are found there if the transfer begins anew, so after a
-//! broken transfer only the rows are sent again.
+//! Blocks go into the block store as they arrive, so a transfer that is retried after a failure resends only the rows.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +21,7 @@ use crate::snapshot::PartitionSnapshot;
 type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
 
-/// The transfers under way, at most one for each sender and partition.
+/// The snapshot transfers in progress, at most one per sender and partition.
 pub(crate) struct Incoming {
     blocks: Arc<BlockStore>,
     transfers: Mutex<BTreeMap<(NodeId, PartitionId), Transfer>>,

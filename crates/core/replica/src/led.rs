@@ -1,5 +1,5 @@
-//! A replica on a real log whose leader is a test: it sends whatever a leader may send, in any order and repeatedly,
-//! and interrupts the replica between two steps.
+//! Test harness: a follower on a real log, with the test acting as its leader. The tests send any valid request, in any
+//! order and repeatedly, and interrupt the follower between steps.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const P: PartitionId = PartitionId(3);
 const LEADER: u64 = 1;
 const FOLLOWER: u64 = 2;
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Longer than any test, so that the replica never stands for election.
+/// Longer than any test, so that the replica never starts an election.
 const NO_ELECTION_MS: u64 = 3_600_000;
 
 fn id(term: u64, index: u64) -> LogId {
@@ -74,8 +74,7 @@ struct Stores {
     checkpoints: Arc<CheckpointStore>,
 }
 
-/// Opens the log of a stopped replica. It is locked until the replica's last task has ended, for which there is no
-/// signal.
+/// Opens the log of a stopped replica. Polls, because nothing signals when the replica's last task releases the lock.
 fn open_when_free(path: &Path) -> LogStore {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -109,12 +108,12 @@ impl Stores {
     }
 }
 
-/// A replica, and what its leader needs to send to it.
+/// A follower replica, with the state that the test needs to act as its leader.
 #[derive(Clone)]
 struct Follower {
     replicas: Arc<Replicas>,
     group: Arc<Group>,
-    /// Whether the replica has stopped by itself.
+    /// Whether the replica has stopped unexpectedly.
     ended: Arc<AtomicBool>,
     transfers: Arc<AtomicU64>,
     stores: Arc<Stores>,
@@ -176,10 +175,10 @@ impl Follower {
         let call = self.replicas.call(NodeId(LEADER), method, P, body.into());
         tokio::time::timeout(PATIENCE, call)
             .await
-            .expect("an answer in time")
+            .expect("a response before the timeout")
     }
 
-    /// Sends entries of the log of a leader in this term.
+    /// Sends an AppendEntries request as the leader of `term`.
     async fn append(
         &self,
         term: u64,
@@ -196,7 +195,7 @@ impl Follower {
         let reply = self
             .call(method::HEARTBEAT, append_to(request, FOLLOWER))
             .await;
-        append_reply_from(reply.expect("the replica lives")).expect("a reply")
+        append_reply_from(reply.expect("the replica is running")).expect("a reply")
     }
 
     async fn install(&self, term: u64, last: LogId) -> Result<(), RemoteError> {
@@ -224,7 +223,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Waits for the purge of all entries through `index`, and no more.
+    /// Waits until the log is purged through exactly `index`.
     async fn has_purged(&self, index: u64) {
         let wait = self.group.raft().wait(Some(PATIENCE));
         let purged = wait.purged(Some(id(1, index)), "a purge").await;
@@ -245,8 +244,8 @@ fn ids(term: u64, range: std::ops::RangeInclusive<u64>) -> Vec<LogId> {
     range.map(|index| id(term, index)).collect()
 }
 
-/// Writes the disk of a follower that had entries 0 to 50 and was interrupted while it installed a snapshot that ends
-/// at 100, after so many steps: the checkpoint, the mark of the purge, the purge.
+/// Writes the disk state of a follower that had entries 0 to 50 and crashed while installing a snapshot through entry
+/// 100. `steps` is the number of completed steps: the checkpoint, the purge marker, the purge.
 async fn cut_off(path: &Path, steps: u32) {
     let stores = Stores::open(path);
     let (tx, rx) = tokio::sync::oneshot::channel();
@@ -254,9 +253,9 @@ async fn cut_off(path: &Path, steps: u32) {
         index: id.index + 1,
         bytes: codec::entry_bytes(&entry(id)),
     });
-    let done = Box::new(move |result| tx.send(result).expect("this test waits"));
+    let done = Box::new(move |result| tx.send(result).expect("the receiver is alive"));
     stores.log.append(P, entries.collect(), done);
-    rx.await.expect("an answer").expect("it is written");
+    rx.await.expect("a result").expect("the write succeeds");
     let log = GroupLog::new(P, stores.log.clone());
     let vote = codec::vote_to(&Vote::new_committed(1, LEADER)).encode_to_vec();
     log.put(StateKey::VOTE, vote.into()).await.expect("a vote");
@@ -280,7 +279,7 @@ async fn cut_off(path: &Path, steps: u32) {
         let mark = last.encode_to_vec();
         log.put(StateKey::PURGED, mark.into())
             .await
-            .expect("a mark");
+            .expect("a purge marker");
     }
     if steps >= 3 {
         stores.log.purge_through(P, last.index + 1);
@@ -288,7 +287,7 @@ async fn cut_off(path: &Path, steps: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_start_goes_on_wherever_a_snapshot_was_cut_off() {
+async fn restart_recovers_from_any_interrupted_snapshot_install() {
     for steps in 0..=3 {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("data");
@@ -314,12 +313,12 @@ async fn a_start_goes_on_wherever_a_snapshot_was_cut_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_ends_within_the_log_is_no_step_back() {
+async fn snapshot_ending_within_the_log_does_not_discard_later_entries() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let follower = Follower::start(&dir.path().join("data")).await;
     let told = follower.append(1, None, &ids(1, 0..=40), id(1, 10)).await;
     assert_eq!(told, Ok(Some(id(1, 40))));
-    follower.install(1, id(1, 30)).await.expect("taken");
+    follower.install(1, id(1, 30)).await.expect("installed");
     follower.has_applied(30).await;
     let told = follower.append(1, Some(id(1, 40)), &[], id(1, 40)).await;
     assert_eq!(told, Ok(Some(id(1, 40))));
@@ -328,7 +327,7 @@ async fn a_snapshot_that_ends_within_the_log_is_no_step_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_at_rest_releases_all_of_its_log_and_goes_on_after_a_start() {
+async fn idle_replica_purges_whole_log_and_restarts() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("data");
     let follower = Follower::start(&path).await;
@@ -341,7 +340,7 @@ async fn a_replica_at_rest_releases_all_of_its_log_and_goes_on_after_a_start() {
         wait.applied_index(Some(last), "all")
             .await
             .expect("applied");
-        // The second has nothing to write, and must not count as a checkpoint.
+        // The second call has nothing to write, and must not count as a checkpoint.
         for _ in 0..2 {
             follower.group.checkpoint().await.expect("a checkpoint");
         }
@@ -362,11 +361,11 @@ async fn a_replica_at_rest_releases_all_of_its_log_and_goes_on_after_a_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_stands_for_election_only_after_a_beat_without_a_heartbeat() {
+async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     const TIMEOUT_MS: u64 = 450;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let follower = Follower::start_with(&dir.path().join("data"), TIMEOUT_MS).await;
-    // Else the timer could run out on a slow machine before the first beat.
+    // Otherwise the timer could expire before the first tick on a slow machine.
     follower.group.note_heartbeat();
     follower.group.watch_for_elections();
     let voters = tokio::net::TcpListener::bind("127.0.0.1:0")
@@ -389,21 +388,21 @@ async fn a_follower_stands_for_election_only_after_a_beat_without_a_heartbeat() 
         leader_commit: Some(id(1, 0)),
     };
     let told = follower.call(method::HEARTBEAT, append_to(request, FOLLOWER));
-    told.await.expect("the replica lives");
+    told.await.expect("the replica is running");
     follower.group.watch_for_elections();
-    // The lease and the time-out are over after two of them.
+    // The lease and the election timeout together last twice `TIMEOUT_MS`.
     let asked = tokio::time::timeout(Duration::from_millis(3 * TIMEOUT_MS), voters.accept());
-    assert!(asked.await.is_err(), "its timer runs");
-    // A leader that was replaced puts nothing off.
+    assert!(asked.await.is_err(), "the election timer must be stopped");
+    // A request from a stale leader does not postpone the election.
     let stale = follower.append(1, Some(id(1, 0)), &[], id(1, 0)).await;
     assert!(stale.is_err());
     follower.group.watch_for_elections();
     let asked = tokio::time::timeout(PATIENCE, voters.accept()).await;
-    asked.expect("it asks for votes").expect("a connection");
+    asked.expect("a vote request").expect("a connection");
     follower.stop().await;
 }
 
-/// A leader that sends whatever a leader may send, again and again, without waiting for answers.
+/// A fake leader that sends random valid requests without waiting for responses.
 struct Leader {
     random: u64,
     term: u64,
@@ -449,7 +448,7 @@ impl Leader {
             }
             4..=6 => {
                 let to = self.committed + self.below(self.last() - self.committed + 1);
-                // A leader commits earlier entries only together with one of its own term.
+                // A leader commits entries of earlier terms only together with one of its own term.
                 if self.at(to).leader_id.term == term {
                     self.committed = to;
                 }
@@ -457,7 +456,7 @@ impl Leader {
             7..=9 => {
                 let back = self.below(self.committed.min(40) + 1);
                 let last = self.at(self.committed - back);
-                // It is refused if another transfer replaces it.
+                // The install is rejected if another transfer supersedes it.
                 said.spawn(async move { drop(follower.install(term, last).await) });
             }
             10 => {
@@ -480,7 +479,7 @@ impl Leader {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_a_leader_says_in_whatever_order_the_replica_goes_on() {
+async fn follower_converges_after_random_reordered_leader_requests() {
     const SEEDS: u64 = 12;
     const STEPS: u64 = 400;
     for seed in 1..=SEEDS {
@@ -496,7 +495,7 @@ async fn whatever_a_leader_says_in_whatever_order_the_replica_goes_on() {
         for _ in 0..STEPS {
             leader.step(&follower, &mut said);
             while said.len() > 8 {
-                said.join_next().await.expect("one").expect("no panic");
+                said.join_next().await.expect("a task").expect("no panic");
             }
         }
         while let Some(done) = said.join_next().await {

@@ -1,10 +1,10 @@
-//! A partition as a Raft group.
+//! Replicates a partition as a Raft group.
 //!
-//! This crate joins the deterministic core to the disk and to the peers by way of openraft, of which
-//! it is the only importer. It must not know HTTP or AWS.
+//! This crate connects the deterministic engine to storage and to peers through openraft, and is the only crate that
+//! depends on openraft. It must not depend on HTTP or AWS.
 //!
-//! - [`Group`]: one partition's replica on this node: propose, read, checkpoint, hand over.
-//! - [`Replicas`]: all groups of a node, and the answering side of the peer protocol.
+//! - [`Group`]: one partition's replica on this node: proposals, reads, checkpoints and leadership transfer.
+//! - [`Replicas`]: all groups of a node, and the server side of the Raft protocol.
 
 mod backup;
 mod cluster_clock;
@@ -33,7 +33,7 @@ mod led;
 mod suite;
 
 pub mod proto {
-    //! What replicas say to each other, compiled from `proto/levada/v1/raft.proto`.
+    //! The messages between replicas, generated from `proto/levada/v1/raft.proto`.
     #![allow(missing_docs, unreachable_pub, clippy::all)]
     include!("../generated/levada.v1.raft.rs");
 }

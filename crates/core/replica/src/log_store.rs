@@ -1,8 +1,8 @@
-//! One group's view of the node's log, as openraft wants it.
+//! Implements openraft's log storage for one group, on top of the node's shared log.
 //!
-//! Entries of all groups share one log and one writer (`levada_storage::log`); this adapter adds the
-//! vote and the purge mark, and turns entries into bytes and back. Raft counts entries from 0 and the
-//! log from 1, so that "truncate after nothing" has a number.
+//! All groups share one log and one writer (`levada_storage::log`). This adapter stores the vote and the purge marker,
+//! and encodes and decodes entries. Raft indexes start at 0 and log store indexes at 1, so that "truncate everything"
+//! can be expressed as an index.
 
 use std::fmt::Debug;
 use std::io;
@@ -22,7 +22,7 @@ use crate::commit_guard::{CommitGuard, conflicts};
 use crate::config::TypeConfig;
 use crate::proto;
 
-/// Bytes of entries that one read for replication gathers; at least one entry is always read.
+/// Maximum bytes of entries in one read for replication. At least one entry is always read.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 const VOTE: StateKey = StateKey::VOTE;
@@ -51,7 +51,8 @@ impl GroupLog {
         self
     }
 
-    /// Whether this log has an entry; `None` if that part of the log is purged and its last entry does not tell.
+    /// Whether this log contains an entry. `None` if the entry is purged and the last purged ID does not settle the
+    /// question.
     pub(crate) fn contains(&self, id: &LogId) -> io::Result<Option<bool>> {
         let entry = self
             .entries(id.index, id.index.saturating_add(1), usize::MAX)?
@@ -88,8 +89,8 @@ impl GroupLog {
         Ok(last.max(self.purged()?))
     }
 
-    /// Completes a purge that was interrupted after its mark was written. Otherwise the log would refuse the entries
-    /// after the mark, as they would leave a hole.
+    /// Completes a purge that was interrupted after its marker was written. Otherwise the log would reject the entries
+    /// after the marker, because they would leave a gap.
     pub(crate) fn finish_purge(&self) -> io::Result<()> {
         if let Some(through) = self.purged()? {
             self.store.purge_through(self.partition, through.index + 1);
@@ -103,7 +104,7 @@ impl GroupLog {
         flushed(rx).await
     }
 
-    /// The entry through which the log was purged.
+    /// The ID of the last purged entry.
     fn purged(&self) -> io::Result<Option<LogId>> {
         let id: Option<proto::LogId> = self.stored(PURGED, "purge mark")?;
         Ok(id.as_ref().map(codec::log_id_from))
@@ -122,7 +123,7 @@ type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 fn done(tx: oneshot::Sender<io::Result<()>>) -> Done {
     Box::new(move |result| {
-        // The receiver is gone only if the group was shut down, and then nobody asks.
+        // The receiver is dropped only if the group has shut down.
         let _ = tx.send(result);
     })
 }
@@ -147,7 +148,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
             Bound::Excluded(i) => *i,
             Bound::Unbounded => u64::MAX,
         };
-        // The log returns a bounded number of entries at a time, but openraft takes those that are missing for applied.
+        // The log store limits the size of a read, but openraft would treat any missing entries as applied.
         let mut entries = Vec::new();
         let mut next = start;
         while next < end {
@@ -165,7 +166,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        // In place even if it waits for the disk: when this yields, a restarted group may never find a leader (ADR 47).
+        // Reads inline even if that blocks on the disk: if this yields, a restarted group may never elect a leader (ADR
+        // 47).
         self.entries(start, end, READ_BYTES_MAX)
     }
 }
@@ -228,8 +230,8 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
     }
 
     async fn purge(&mut self, through: LogId) -> io::Result<()> {
-        // The mark is written first, so that no crash leaves a log that begins after it. `finish_purge` completes a
-        // purge that a crash interrupted between the two.
+        // The marker is written first, so that a crash cannot leave a log that starts after it. `finish_purge`
+        // completes a purge that was interrupted between the two steps.
         self.put(PURGED, codec::log_id_to(&through).encode_to_vec().into())
             .await?;
         self.store.purge_through(self.partition, through.index + 1);

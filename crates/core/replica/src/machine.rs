@@ -1,4 +1,4 @@
-//! The state machine of one group: applies entries to the core, and keeps its checkpoints.
+//! The Raft state machine of one group: applies entries to the engine, and saves and loads checkpoints.
 
 mod cut_points;
 mod origins;
@@ -49,7 +49,7 @@ pub(crate) struct Applied {
     host: Host,
 }
 
-/// The last entries of the two checkpoints on the disk, as far as they are known since the start.
+/// The last applied indexes of the two checkpoints on disk, as far as they are known since startup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Saved {
     pub(crate) newest: Option<u64>,
@@ -69,7 +69,7 @@ struct State {
 }
 
 impl Applied {
-    /// From the newest checkpoint that verifies, or empty.
+    /// Loads the newest intact checkpoint, or starts with an empty state.
     pub(crate) fn load(
         id: PartitionId,
         events: Arc<Events>,
@@ -127,13 +127,13 @@ impl Applied {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic while applying leaves a state that differs from the other replicas': going on would be worse.
+        // A panic while applying leaves a state that differs from the other replicas, so it is not safe to continue.
         self.state
             .lock()
             .expect("the replica's state lock was poisoned by a panic while applying a log entry")
     }
 
-    /// Reads the state. `read` must be short, as no entry is applied meanwhile.
+    /// Reads the state. `read` must be quick, because it blocks the application of entries.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Partition) -> T) -> T {
         read(&self.lock().partition)
     }
@@ -158,13 +158,13 @@ impl Applied {
         self.applied_bytes.load(Ordering::Relaxed)
     }
 
-    /// The vote, as a term and a node, by which the last applied entry was written.
+    /// The term and node of the leader that wrote the last applied entry.
     pub(crate) fn last_vote(&self) -> Option<(u64, NodeId)> {
         let leader = self.lock().last.map(|id| id.leader_id);
         leader.map(|leader| (leader.term, NodeId(leader.node_id)))
     }
 
-    /// An error ends the replica, and the process with it: what cannot be read must not be skipped.
+    /// An error stops the replica and the process, because an entry that cannot be decoded must not be skipped.
     fn apply_command(
         &self,
         state: &mut State,
@@ -182,15 +182,15 @@ impl Applied {
             outcomes.push(state.partition.apply(command.at, proposal, &mut effects));
         }
         state.clock.observe(state.partition.last_applied_at());
-        // The log counts from 1, Raft from 0.
+        // Log store indexes start at 1, Raft indexes at 0.
         if !effects.payloads.is_empty()
             && state.partition.format() >= LINKED_BLOCKS_FORMAT
             && let Some(entry) = self.log.cached_entry(self.id, index + 1)
         {
             state.origins.add(&entry, &effects.payloads);
         }
-        // Under the lock, so that no reader looks for a block that has left the engine's memory and
-        // is not in the block store yet. Neither call does I/O.
+        // Done under the lock, so that no reader misses a block that has left the engine's memory but is not yet in the
+        // block store. Neither call does I/O.
         for sealed in std::mem::take(&mut effects.sealed) {
             let origins = state.origins.take(&sealed);
             self.blocks
@@ -258,7 +258,7 @@ impl Applied {
             membership: Some(codec::stored_to(&captured.membership)),
         };
         Ok(CheckpointMeta {
-            // The log counts from 1, Raft from 0.
+            // Log store indexes start at 1, Raft indexes at 0.
             applied_index: last.index + 1,
             opaque: meta.encode_to_vec().into(),
         })
@@ -275,7 +275,7 @@ impl Applied {
             .save(self.id, meta, &captured.snapshot.rows)
             .map_err(io::Error::other)?;
         self.saved.send_modify(|saved| {
-            // The store leaves out one that a leader's snapshot has overtaken.
+            // The store skips a checkpoint that is older than an installed snapshot.
             if Some(last.index) >= saved.newest {
                 saved.previous = saved.newest.replace(last.index);
             }
@@ -395,7 +395,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
-        // Captured now instead of read from a checkpoint, so that it always reaches the purged part of the log.
+        // Captures the live state instead of reading a checkpoint, so that the snapshot always covers all purged
+        // entries.
         let captured = self.applied.capture();
         Ok(captured.last.is_some().then(|| raft_snapshot(captured)))
     }

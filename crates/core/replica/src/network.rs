@@ -1,7 +1,7 @@
-//! openraft's network over the one link that all groups share between two nodes.
+//! Implements openraft's network on the connection that all groups share between two nodes.
 //!
-//! AppendEntries are sent on a stream for each group and follower; heartbeats, votes and transfers of
-//! leadership as calls. A snapshot is a series of calls on the bulk link, so that it delays nothing else.
+//! AppendEntries requests use one stream per group and follower. Heartbeats, votes and leadership transfers are single
+//! calls. A snapshot is a series of calls on the bulk link, so that it does not delay other traffic.
 
 use std::future::Future;
 use std::io;
@@ -32,7 +32,7 @@ use crate::proto;
 use crate::session::{Seat, Session};
 use crate::snapshot::PartitionSnapshot;
 
-/// Methods of the peer protocol that belong to Raft.
+/// The RPC method numbers that Raft uses.
 pub(crate) mod method {
     pub(crate) const APPEND_STREAM: u32 = 1;
     pub(crate) const HEARTBEAT: u32 = 2;
@@ -43,11 +43,11 @@ pub(crate) mod method {
     pub(crate) const SNAPSHOT_PART: u32 = 7;
     pub(crate) const SNAPSHOT_END: u32 = 8;
     pub(crate) const READ_INDEX: u32 = 9;
-    /// Methods from here on belong to other crates.
+    /// Method numbers from this value up belong to other crates.
     pub(crate) const RAFT_END: u32 = 32;
 }
 
-/// Errors that a replica answers a peer with.
+/// The error codes that a replica returns to a peer.
 pub(crate) mod refusal {
     pub(crate) const NO_SUCH_PARTITION: u32 = 100;
     pub(crate) const NOT_FOR_THIS_NODE: u32 = 101;
@@ -57,14 +57,14 @@ pub(crate) mod refusal {
     pub(crate) const DISK_FULL: u32 = 105;
 }
 
-/// A part of a snapshot is sent when it has gathered this many bytes.
+/// A snapshot chunk is sent once it reaches this size.
 const SNAPSHOT_PART_BYTES: usize = 1024 * 1024;
-/// The receiver writes a part within this time or the transfer is given up, and begun anew later.
+/// Timeout for one snapshot chunk. After a timeout the transfer is abandoned, and retried later.
 const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running installation counts as progress at this interval, so that its learner is not removed as stalled.
 const INSTALL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
-/// The pause before a full node is offered another snapshot. Each offer serializes the state.
+/// The delay before a node with a full disk is offered another snapshot. Each offer serializes the state.
 const DISK_FULL_PAUSE: Duration = Duration::from_secs(4);
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
@@ -72,16 +72,16 @@ type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Partiti
 type BoxFuture<'a, T> = futures::future::BoxFuture<'a, T>;
 type BoxStream<'a, T> = futures::stream::BoxStream<'a, T>;
 
-/// Makes a group's connections to its members.
+/// Creates a group's connections to its members.
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) partition: PartitionId,
     pub(crate) peers: Peers,
     pub(crate) blocks: Arc<BlockStore>,
     pub(crate) blocking: Blocking,
-    /// Collects the blocks that could not be read when they were to be sent.
+    /// Receives reports of blocks that could not be read for a snapshot.
     pub(crate) events: Arc<Events>,
-    /// Parts of snapshots that members have received from this replica.
+    /// Number of snapshot chunks that this replica has delivered.
     pub(crate) parts_taken: Arc<AtomicU64>,
     pub(crate) seat: Seat,
 }
@@ -134,7 +134,7 @@ impl Network {
 
 fn rpc_error(error: CallError) -> RpcError {
     match error {
-        // openraft pauses after `Unreachable`: another try at once would only fail again.
+        // openraft backs off after `Unreachable`. An immediate retry would only fail again.
         CallError::Unreachable { .. } | CallError::TimedOut => {
             RPCError::Unreachable(Unreachable::new(&error))
         }
@@ -205,8 +205,8 @@ impl Connection {
     }
 }
 
-/// A session with a peer that can't be reached. openraft's pause after an error is in its stream of requests, so the
-/// session takes one before it fails: otherwise openraft would open one session after the other without any pause.
+/// A session to an unreachable peer. openraft implements its backoff in the request stream, so the session takes one
+/// request before it fails. Otherwise openraft would reopen sessions in a tight loop.
 fn failed_session<'s, S>(
     mut requests: S,
     error: RpcError,
@@ -293,7 +293,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let send = async {
             let result = self.send_snapshot(vote, snapshot).await;
-            // The snapshot has been dropped, so the pause pins no blocks.
+            // The snapshot has been dropped, so no blocks stay pinned during the delay.
             if self.is_full.swap(false, Ordering::Relaxed) {
                 tokio::time::sleep(DISK_FULL_PAUSE).await;
             }
@@ -485,7 +485,7 @@ pub(crate) fn append_to(rpc: AppendEntriesRequest<TypeConfig>, to: u64) -> Bytes
     request.encode_to_vec().into()
 }
 
-/// The request, and the node that it is meant for.
+/// Decodes an AppendEntries request. Also returns the ID of the intended recipient.
 pub(crate) fn append_from(body: Bytes) -> io::Result<(AppendEntriesRequest<TypeConfig>, u64)> {
     let request: proto::AppendRequest = codec::decode(body, "append request")?;
     let rpc = AppendEntriesRequest {
@@ -537,9 +537,9 @@ mod tests {
 
     use super::*;
 
-    /// Taking a request makes openraft pause after an error.
+    /// openraft applies its backoff only when a request is taken from the stream.
     #[test]
-    fn a_session_that_fails_waits_for_a_request_first() {
+    fn failed_session_takes_a_request_before_returning_its_error() {
         let request = AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
             prev_log_id: None,
@@ -548,8 +548,11 @@ mod tests {
         };
         let (paused, requests) = futures::channel::mpsc::unbounded();
         let mut session = failed_session(requests, lost());
-        assert!(session.next().now_or_never().is_none(), "it pauses");
-        paused.unbounded_send(request).expect("it is drawn");
+        assert!(
+            session.next().now_or_never().is_none(),
+            "the session waits for a request"
+        );
+        paused.unbounded_send(request).expect("the session is open");
         assert!(matches!(
             session.next().now_or_never(),
             Some(Some(Err(RPCError::Unreachable(_))))

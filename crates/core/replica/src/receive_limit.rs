@@ -19,19 +19,19 @@ use crate::throttle::Throttle;
 const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
 /// The longest delay of one message, well below the time after which a leader drops a stalled learner.
 const DELAY_MAX: Duration = Duration::from_secs(4);
-/// A replica without space may catch up by this much, so that a leader change does not exclude it.
+/// A replica on a full disk may catch up by this much, so that a leader change does not exclude it.
 const SMALL_BATCH_BYTES: usize = 256 * 1024;
 /// Snapshots pause while more bytes of blocks than this are only in memory. It is twice the block store's budget.
 const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// The interval at which a paused snapshot checks the block store.
 const DISK_POLL: Duration = Duration::from_millis(20);
 
-/// What a node with a full disk does not replicate. The catalog is exempt.
+/// Which replicas stop accepting data while the node's disk is full. The catalog is exempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpaceLimit {
     /// The partitions that have a healthy majority without this node.
     pub paused: BTreeSet<PartitionId>,
-    /// The reserve is nearly used up, so no replica may catch up. Current ones still store deletes.
+    /// The reserve is nearly used up, so no replica may catch up. Up-to-date replicas still store deletes.
     pub is_exhausted: bool,
 }
 
@@ -43,7 +43,7 @@ impl SpaceLimit {
     }
 }
 
-/// A node's limits, shared by all of its replicas.
+/// A node's limits on incoming replication, shared by all of its replicas.
 pub struct ReceiveLimit {
     resync: Throttle,
     moves: OnceLock<Throttle>,
@@ -101,7 +101,7 @@ impl ReceiveLimit {
         self.moving().remove(&partition);
     }
 
-    /// Waits for the time that a part of a snapshot takes.
+    /// Waits for as long as the rate limit requires for a snapshot chunk of `bytes`.
     pub(crate) async fn snapshot(&self, partition: PartitionId, bytes: usize) {
         let is_moving = self.moving().contains_key(&partition);
         if is_moving {
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_snapshot_pauses_while_the_disk_is_behind() {
+    async fn snapshot_pauses_while_disk_is_behind() {
         let wait = |bytes: usize| ReceiveLimit::wait_for_disk(move || bytes);
         assert!(wait(UNWRITTEN_BYTES_MAX).now_or_never().is_some());
         assert!(wait(UNWRITTEN_BYTES_MAX + 1).now_or_never().is_none());
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_ends_with_the_first_snapshot() {
+    fn move_rate_limit_ends_after_first_snapshot() {
         let (limit, moved) = (ReceiveLimit::new(), PartitionId(1));
         limit.limit_moves(1_000);
         limit.opened(moved);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_the_history_of_a_moved_replica_is_limited() {
+    async fn move_rate_limit_applies_only_to_history_of_moved_replica() {
         let (limit, existing, moved) = (ReceiveLimit::new(), PartitionId(1), PartitionId(2));
         limit.opened(existing);
         limit.limit_moves(1_000);

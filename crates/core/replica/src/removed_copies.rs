@@ -1,10 +1,10 @@
-//! Copies of partitions that were removed from this node.
+//! Tombstones of replicas that were removed from this node.
 //!
-//! A member that forgets how it voted, or which entries it acknowledged, could let a group lose what a majority has
-//! agreed on. So when a copy is deleted a *mark* of it stays: its vote and its last entry. If this node gets a copy of
-//! the partition again, that copy takes over the vote, and does not vote for anybody until its log reaches the last
-//! entry of the removed one: from then on it is as if the copy had never been removed. The mark is in the log under a
-//! number that no partition has, so that it is durable before anything is deleted.
+//! A member that loses its vote or its acknowledged entries could make a group lose committed data. Deleting a replica
+//! therefore leaves a *tombstone* with its vote and the ID of its last entry. If the node later gets a replica of the
+//! same partition, the new replica inherits the vote, and grants no votes until its log reaches that entry. From then
+//! on it is as if the replica had never been removed. The tombstone is stored in the log under an ID that no partition
+//! has, so that it is durable before anything is deleted.
 
 use std::io;
 use std::sync::Arc;
@@ -24,12 +24,13 @@ use crate::log_store::GroupLog;
 use crate::machine::Machine;
 use crate::proto;
 
-/// Set in the number of a mark, and in no partition's.
+/// Set in the ID of a tombstone, and never in the ID of a partition.
 const MARK: u32 = 1 << 31;
-/// The key of a mark's last entry. The key for purged entries fits: this entry is not in the log any more either.
+/// The key of a tombstone's last entry. It reuses the purge marker's key, because this entry is no longer in the log
+/// either.
 const LAST: StateKey = StateKey::PURGED;
 
-/// Whether the log holds under this number the mark of a copy that was removed.
+/// Whether this ID in the log belongs to the tombstone of a removed replica.
 pub fn is_mark(partition: PartitionId) -> bool {
     partition.0 & MARK != 0
 }
@@ -38,19 +39,19 @@ fn mark_of(partition: PartitionId, log: &Arc<LogStore>) -> GroupLog {
     GroupLog::new(PartitionId(partition.0 | MARK), log.clone())
 }
 
-/// Whether the log holds a copy of the partition: one that has taken part in its group.
+/// Whether the log holds a replica of the partition that has a vote or entries.
 pub(crate) fn has_copy(partition: PartitionId, log: &LogStore) -> bool {
     log.state(partition, StateKey::VOTE).is_some() || log.bounds(partition).is_some()
 }
 
-/// Whether a copy of the partition was removed once.
+/// Whether a replica of the partition was ever removed from this node.
 pub(crate) fn has_mark(partition: PartitionId, log: &LogStore) -> bool {
     log.state(PartitionId(partition.0 | MARK), StateKey::VOTE)
         .is_some()
 }
 
-/// To be called before a copy is opened. If an earlier copy was removed, the new one gets its vote from the mark.
-/// Returns the entry that the log must then reach before the copy votes.
+/// Restores the vote from the tombstone, if there is one. Must be called before a replica is opened. Returns the entry
+/// that the log must reach before the replica may vote.
 pub(crate) async fn restore_vote(
     partition: PartitionId,
     log: &Arc<LogStore>,
@@ -63,7 +64,7 @@ pub(crate) async fn restore_vote(
         return Ok(None);
     };
     if !has_copy(partition, log) {
-        // The process may have ended before the removed copy's checkpoints were deleted.
+        // The process may have crashed before the removed replica's checkpoints were deleted.
         checkpoints.remove(partition).map_err(io::Error::other)?;
         let vote = vote.encode_to_vec().into();
         GroupLog::new(partition, log.clone())
@@ -82,7 +83,7 @@ pub(crate) fn reaches(
     Ok(GroupLog::new(partition, log.clone()).last()? >= Some(must_reach))
 }
 
-/// Waits until the log reaches this entry; false if the replica stops before.
+/// Waits until the log reaches this entry. Returns false if the replica stops first.
 pub(crate) async fn has_reached(
     partition: PartitionId,
     must_reach: LogId,
@@ -105,8 +106,8 @@ pub(crate) async fn has_reached(
     }
 }
 
-/// Deletes a copy whose replica has been shut down. `before` is the entry that it still had to reach before it could
-/// vote, if there was one.
+/// Deletes the data of a replica that has been shut down, and leaves a tombstone. `before` is the entry that the
+/// replica still had to reach before it could vote, if any.
 pub(crate) async fn give_away(
     partition: PartitionId,
     before: Option<LogId>,
@@ -125,7 +126,7 @@ pub(crate) async fn give_away(
     }
     let (tx, rx) = oneshot::channel();
     let done = move |result| {
-        // The receiver waits right below.
+        // Cannot fail: the receiver waits below.
         let _ = tx.send(result);
     };
     log.remove_partition(partition, Box::new(done));
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_that_comes_back_has_its_vote_and_knows_how_far_it_was() {
+    async fn re_added_replica_restores_vote_and_required_log_id() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("blocks")).unwrap();
         let open = |log: &str| LogStore::open(&dir.path().join(log), LogOptions::default());
@@ -182,12 +183,12 @@ mod tests {
         drop(group);
         drop(log);
         let log = Arc::new(open("log").unwrap());
-        assert!(!has_copy(P, &log), "nor after a restart");
+        assert!(!has_copy(P, &log), "still removed after a restart");
         assert!(log.partitions().iter().all(|p| is_mark(*p) || *p != P));
         let must_reach = restore_vote(P, &log, &checkpoints).await.unwrap();
         assert_eq!(must_reach, Some(id(2, 40)), "the later of the two");
         assert_eq!(log.state(P, StateKey::VOTE), Some(bytes));
-        // Removed again before it got that far.
+        // The replica is removed again before it has caught up.
         give_away(P, must_reach, &log, &blocks, &checkpoints)
             .await
             .unwrap();

@@ -14,7 +14,7 @@ use openraft::EntryPayload;
 use crate::codec::{self, Entry, LogId};
 use crate::proto;
 
-/// Bytes of entries that are read at once.
+/// Bytes of entries per read.
 const READ_BYTES: usize = 1 << 20;
 
 /// A stopped replica, starting at its checkpoint.
@@ -23,7 +23,7 @@ pub struct Replay<'a> {
     applied: Option<LogId>,
     /// The state after the entries applied so far.
     pub state: Partition,
-    /// The term, leader and index of the replica's last entry. Raft would elect the replica with the greatest.
+    /// The term, leader and index of the replica's last entry. Raft would elect the replica with the greatest value.
     pub last: (u64, NodeId, u64),
     /// The last leader that the replica knew.
     pub leader: Option<NodeId>,
@@ -91,7 +91,7 @@ impl<'a> Replay<'a> {
 }
 
 fn entries(stores: &OfflineStores, id: PartitionId, from: u64) -> io::Result<Vec<Entry>> {
-    // The log counts from 1, Raft from 0.
+    // Log store indexes start at 1, Raft indexes at 0.
     let read = stores.log.read(id, from + 1..u64::MAX, READ_BYTES)?;
     read.into_iter()
         .map(|entry| codec::entry_from_bytes(entry.bytes))

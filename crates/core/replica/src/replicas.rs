@@ -1,4 +1,4 @@
-//! All groups of a node.
+//! Opens, tracks and removes the Raft groups of a node.
 
 mod peer_requests;
 mod scrub;
@@ -34,12 +34,12 @@ use crate::receive_limit::ReceiveLimit;
 use crate::session::Seat;
 use crate::{proto, removed_copies};
 
-/// Whether a method of the peer protocol is answered by [`Replicas`].
+/// Whether an RPC method is handled by [`Replicas`].
 pub fn is_raft_method(method: u32) -> bool {
     method < method::RAFT_END
 }
 
-/// Everything that the groups of a node share.
+/// The Raft groups of a node, and the resources that they share.
 pub struct Replicas {
     node: NodeId,
     pub(crate) peers: Peers,
@@ -49,11 +49,11 @@ pub struct Replicas {
     clock: Arc<ClusterClock>,
     options: ReplicaOptions,
     groups: RwLock<BTreeMap<PartitionId, Arc<Group>>>,
-    /// Copies that were removed from this node and added again: none votes before its log has reached this entry.
+    /// For each replica that was removed and added again, the entry that its log must reach before it may vote.
     must_reach: RwLock<BTreeMap<PartitionId, LogId>>,
-    /// Nodes whose process is known to be gone; see [`Replicas::peer_died`].
+    /// Nodes whose process is known to have exited; see [`Replicas::peer_died`].
     dead: watch::Sender<BTreeSet<NodeId>>,
-    /// Nodes that should lead nothing.
+    /// Nodes that should not become leaders.
     passive: RwLock<BTreeSet<NodeId>>,
     incoming: Incoming,
     /// Limits the rate at which replicas are copied to this node.
@@ -61,7 +61,7 @@ pub struct Replicas {
 }
 
 impl Replicas {
-    /// Over an open data directory; no group runs yet.
+    /// Creates the registry on top of open stores. No group is started yet.
     pub fn new(
         node: NodeId,
         peers: Peers,
@@ -91,7 +91,7 @@ impl Replicas {
         }
     }
 
-    /// Starts this node's replica of a partition from what its disk holds.
+    /// Starts this node's replica of a partition from its stored state.
     #[boxed]
     pub async fn open(&self, partition: PartitionId) -> io::Result<Arc<Group>> {
         let must_reach =
@@ -103,7 +103,7 @@ impl Replicas {
         let roster = self.peers.roster().clone();
         let guard = Arc::new(CommitGuard::new(partition, self.log.clone(), roster));
         let log = GroupLog::new(partition, self.log.clone()).with_guard(guard.clone());
-        // Before the log's floor is read below.
+        // Must happen before the log's floor is read below.
         log.finish_purge()?;
         let events = Arc::new(Events::default());
         let (blocks, checkpoints) = (self.blocks.clone(), self.checkpoints.clone());
@@ -139,7 +139,8 @@ impl Replicas {
         .await
         .map_err(|error| crate::codec::load_error(!is_system_error(&error.to_string()), error))?;
         if let Some(must_reach) = must_reach {
-            // Nor does it stand for election, although the old entries that it receives again may make it a voter.
+            // The replica must not start elections either, although the old entries that it receives again may make it
+            // a voter.
             raft.runtime_config().elect(false);
             let (raft, log) = (raft.clone(), self.log.clone());
             tokio::spawn(async move {
@@ -169,18 +170,18 @@ impl Replicas {
         Ok(group)
     }
 
-    /// Whether the disk holds a copy of the partition that has taken part in its group.
+    /// Whether the disk holds a replica of the partition that has a vote or entries.
     pub fn has_copy(&self, partition: PartitionId) -> bool {
         removed_copies::has_copy(partition, &self.log)
     }
 
-    /// Whether this node had a copy of the partition before that was removed.
+    /// Whether a replica of the partition was ever removed from this node.
     pub fn was_given_away(&self, partition: PartitionId) -> bool {
         removed_copies::has_mark(partition, &self.log)
     }
 
-    /// Stops this node's replica of a partition and deletes its copy. Only for a replica that is not a member of its
-    /// group any more.
+    /// Stops this node's replica of a partition and deletes its data. The replica must no longer be a member of its
+    /// group.
     #[boxed]
     pub async fn give_away(&self, partition: PartitionId) -> io::Result<()> {
         let group = self
@@ -206,7 +207,8 @@ impl Replicas {
         self.must_reach.write().unwrap_or_else(|e| e.into_inner())
     }
 
-    /// Whether the replica's copy was removed before and its log does not reach yet what the removed one reached.
+    /// Whether the replica was removed and added again, and its log has not yet reached the removed replica's last
+    /// entry.
     fn must_not_vote(&self, partition: PartitionId) -> io::Result<bool> {
         let must_reach = self.must_reach().get(&partition).copied();
         let Some(must_reach) = must_reach else {
@@ -228,8 +230,8 @@ impl Replicas {
             .cloned()
     }
 
-    /// The groups whose old entries keep log files from being recycled, as far as found since the last call:
-    /// [`Group::release_log`] frees space. They may be idle, as every start of a node adds an entry to each.
+    /// Returns the groups found since the last call whose old entries prevent log files from being recycled.
+    /// [`Group::release_log`] frees that space. The groups may be idle, because every node start adds an entry to each.
     pub fn take_checkpoint_wishes(&self) -> Vec<Arc<Group>> {
         let wishes = self.log.take_purge_wishes();
         wishes.into_iter().filter_map(|p| self.group(p)).collect()
@@ -245,7 +247,7 @@ impl Replicas {
         &self.clock
     }
 
-    /// All groups, by partition.
+    /// All groups, sorted by partition.
     pub fn groups(&self) -> Vec<Arc<Group>> {
         self.groups
             .read()
@@ -255,10 +257,10 @@ impl Replicas {
             .collect()
     }
 
-    /// To be called when the connection to a peer broke and its port refuses: its process is gone. Its
-    /// leases are void now, and for each partition that it led one of the other voters stands for election,
-    /// without waiting for an election time-out. Which one follows from the partition's number and from
-    /// `attempts`, the number of earlier calls for this death, so that they do not compete. Ordinary time-outs go on.
+    /// Handles a peer whose connection broke and whose port now returns "connection refused": its process has exited,
+    /// so its leases are void. For each partition that it led, one other voter starts an election without waiting for
+    /// the election timeout. To avoid split votes, that voter is chosen by partition ID and by `attempts`, the number
+    /// of earlier calls for this failure. The normal election timeouts still apply.
     #[boxed]
     pub async fn peer_died(&self, dead: NodeId, attempts: usize) {
         self.dead.send_modify(|gone| {
@@ -274,8 +276,8 @@ impl Replicas {
         }
     }
 
-    /// To be called when a node does not answer although its connection is up: it may only be slow, and its
-    /// leases hold. If the other members hear nothing from it either, they have run out by now; a vote shows.
+    /// Handles a peer that is connected but does not respond. It may only be slow, so its leases remain valid. A
+    /// pre-vote shows whether they have expired on the other members too.
     #[boxed]
     pub async fn peer_fell_silent(&self, silent: NodeId, attempts: usize) {
         for group in self.groups() {
@@ -288,8 +290,7 @@ impl Replicas {
         }
     }
 
-    /// To be called when a peer answers again: entries that it lacks are sent now, not after the pause that followed
-    /// the last failure.
+    /// Handles a peer that responds again: its missing entries are sent immediately instead of after the backoff.
     #[boxed]
     pub async fn peer_lives(&self, node: NodeId) {
         self.dead.send_modify(|gone| {
@@ -300,12 +301,12 @@ impl Replicas {
         }
     }
 
-    /// Sets the nodes that do not stand for election when a leader is gone, as long as another one can.
+    /// Sets the nodes that do not start an election after a leader fails, unless no other voter can.
     pub fn set_passive(&self, nodes: BTreeSet<NodeId>) {
         *self.passive.write().unwrap_or_else(|e| e.into_inner()) = nodes;
     }
 
-    /// Whether this node is the one that stands for election now.
+    /// Whether this node is the voter that should start the election in this attempt.
     fn stands_now(
         &self,
         voters: &BTreeSet<NodeId>,
@@ -332,7 +333,7 @@ impl Replicas {
         alive[(partition.0 as usize + attempts) % alive.len()] == self.node
     }
 
-    /// Asks a partition's leader for the entry that a current reader must have applied.
+    /// Requests the read index from a partition's leader.
     #[boxed]
     pub async fn remote_read_index(
         &self,
@@ -351,13 +352,13 @@ impl Replicas {
             )
             .await?;
         let reply = proto::ReadIndexReply::decode(reply).unwrap_or_default();
-        // Without an index a reader could go on too early, so it waits for an entry that never comes.
+        // Without an index the reader could proceed too early, so make it wait for an index that is never reached.
         Ok(reply.log_id.map_or(u64::MAX, |id| id.index))
     }
 
-    /// Sends the heartbeats of every group that is led here, for as long as it is polled. All groups send at the same
-    /// time, so that those to one peer share a packet: an idle node of 24 groups is woken a few times a second and not
-    /// hundreds of times. At the same time it starts and stops the timers of elections, and frees the memory of settled entries.
+    /// Sends heartbeats for every group that this node leads, until the future is dropped. All groups send together, so
+    /// that heartbeats to one peer share a packet: an idle node with 24 groups wakes a few times per second instead of
+    /// hundreds. Each tick also updates the election timers and evicts replicated entries from memory.
     #[boxed]
     pub async fn beat(&self) {
         let mut beat = tokio::time::interval(Duration::from_millis(self.options.heartbeat_ms));

@@ -1,13 +1,13 @@
-//! One session of AppendEntries to a follower: takes requests from openraft, sends them, and returns their
-//! answers. Made by `network` for each stream that openraft opens.
+//! One AppendEntries session to a follower: takes requests from openraft, sends them, and returns the responses.
+//! `network` creates a session for each stream that openraft opens.
 //!
-//! Requests are taken only while openraft polls for answers, not by a task of their own. Such a task would
-//! outlive the session by a moment, and all sessions to a follower take from the same source: what the task took in
-//! that moment would be missing from the next session, and the follower would never receive it.
+//! Requests are taken only while openraft polls for responses, not by a separate task. Such a task would briefly
+//! outlive the session, and all sessions to a follower share one request source. Any request that the task took in that
+//! time would be missing from the next session, and would never reach the follower.
 //!
-//! A session that has nothing more to send ends without an error when all of it was answered. openraft relates
-//! an error to whatever it has in flight to that follower by then, which is already the next session: it would
-//! restart that and ignore its answers, again and again.
+//! A session with nothing left to send ends without an error once all responses have arrived. openraft would attribute
+//! an error to whatever is in flight to that follower, which by then is the next session. It would restart that session
+//! and ignore its responses, repeatedly.
 
 mod pace;
 
@@ -28,16 +28,16 @@ use crate::codec::LogId;
 use crate::config::TypeConfig;
 use crate::network::{RpcError, append_reply_from, append_to, lost, unreadable};
 
-/// From this age on an answer is late. openraft takes an answer for one to the newest request that ends at the same entry, and
-/// counts from then how long a majority has known it as the leader. One that had waited in a broken link would let a leader that
-/// was replaced long ago answer from its old state. Followers wait many times as long before they elect another.
+/// A response to a request of at least this age is late. openraft attributes a response to the newest request that ends
+/// at the same entry, and starts the leader's lease from that request. A response delayed on a broken link could
+/// therefore let a deposed leader serve stale reads. The election timeout is many times longer than this value.
 const LATE: Duration = Duration::from_millis(20);
 
 type BoxFuture<'a, T> = futures::future::BoxFuture<'a, T>;
 type BoxStream<'a, T> = futures::stream::BoxStream<'a, T>;
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// The requests and answers of one session. Only polling for answers makes progress, with sending too.
+/// The requests and responses of one session. Both sending and receiving progress only while the responses are polled.
 pub(crate) struct Session {
     replies: StreamReceiver,
     /// Sends the requests. `None` when there is nothing more to send.
@@ -45,23 +45,23 @@ pub(crate) struct Session {
     in_flight: Arc<Mutex<InFlight>>,
 }
 
-/// What sending and answers share.
+/// State shared by the sending and the receiving side.
 #[derive(Default)]
 struct InFlight {
-    /// Requests that openraft has given and that are not answered, in their order.
+    /// Requests taken from openraft that have no response yet, in order.
     given: VecDeque<Given>,
     pace: Pace,
-    /// The newest commit that a request has told of.
+    /// The latest commit that a request has carried.
     committed: Option<LogId>,
 }
 
 struct Given {
     at: Instant,
-    /// The entry that the follower has in common with the leader when it has taken the request.
+    /// The follower's match position once it has accepted the request.
     end: Option<LogId>,
-    /// Some give way to the one after them.
+    /// False if the request was superseded by the next one.
     is_sent: bool,
-    /// It has entries that waited for a majority when it was given.
+    /// Whether the request has entries that were uncommitted when it was queued.
     races: bool,
 }
 
@@ -77,7 +77,7 @@ impl InFlight {
         });
     }
 
-    /// The last one that was given is sent. Returns how long to pause after it.
+    /// Marks the most recently queued request as sent. Returns how long to wait before sending the next one.
     fn send(&mut self, request: &Request) -> Option<Duration> {
         if let Some(last) = self.given.back_mut() {
             last.is_sent = true;
@@ -85,8 +85,8 @@ impl InFlight {
         self.pace.sent(request, Instant::now())
     }
 
-    /// The next one that was sent is answered. Whether openraft must not see that, as it would take it for the answer to a
-    /// later request, which will have its own.
+    /// Completes the oldest sent request. Returns true if the response must be hidden from openraft, which would
+    /// mistake it for the response to a later request.
     fn answer(&mut self, matched: Option<&LogId>) -> bool {
         let answered = std::iter::from_fn(|| self.given.pop_front()).find(|given| given.is_sent);
         if let Some(given) = answered.as_ref().filter(|given| given.races) {
@@ -102,17 +102,17 @@ fn lock(in_flight: &Mutex<InFlight>) -> std::sync::MutexGuard<'_, InFlight> {
     in_flight.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What happens next in a session.
+/// The next event of a session.
 enum Event {
     Reply(Bytes),
-    /// All is sent and answered.
+    /// All requests were sent and all responses received.
     Complete,
-    /// Answers will be missing.
+    /// The stream broke before all responses arrived.
     Lost,
 }
 
 impl Session {
-    /// Sends what `requests` gives to the member `target`.
+    /// Creates a session that sends `requests` to the member `target`.
     pub(crate) fn new<S>(
         requests: S,
         target: u64,
@@ -135,7 +135,7 @@ impl Session {
         }
     }
 
-    /// The answers, up to and including the first that is not `Matched`.
+    /// The responses, up to and including the first that is not `Matched`.
     pub(crate) fn answers(
         self,
     ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, RpcError>> {
@@ -192,20 +192,21 @@ async fn send_all<S>(
     let mut requests = requests.inspect(|request| lock(&in_flight).give(request));
     let hold = || lock(&in_flight).pace.commit_hold();
     while let Some(request) = next_request(&mut requests, hold).await {
-        // Noted first: a request that can't be sent is one without an answer.
+        // Record the request first, so that a failed send counts as a missing response.
         let pause = lock(&in_flight).send(&request);
         if sender.send(append_to(request, target)).await.is_err() {
             return;
         }
-        // openraft reads the log when a request is taken: the next one has all entries that were written meanwhile.
+        // openraft reads the log when a request is taken, so the next request includes all entries written during the
+        // delay.
         if let Some(pause) = pause {
             sleep(pause).await;
         }
     }
 }
 
-/// The next request to send. One that carries only the commit index is replaced by the one after it, which carries it
-/// too, if that comes within `hold`.
+/// Returns the next request to send. A commit-only request is superseded by its successor, which carries the commit
+/// index too, if that arrives within `linger`.
 async fn next_request<S>(requests: &mut S, hold: impl Fn() -> Option<Duration>) -> Option<Request>
 where
     S: Stream<Item = Request> + Unpin,
@@ -246,7 +247,7 @@ mod tests {
         request_of(committed, committed..committed + entries, 0)
     }
 
-    /// With these entries, of so many bytes each.
+    /// A request with the given entries, each of `bytes` bytes.
     pub(super) fn request_of(committed: u64, entries: Range<u64>, bytes: usize) -> Request {
         let entry = |index| Entry {
             log_id: id(index),
@@ -272,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_late_answer_is_none_to_a_later_request() {
+    async fn late_response_is_not_attributed_to_a_later_request() {
         let end = |entries: &Request| entries.entries.last().map(|entry| entry.log_id);
         let first = request(1, 1);
         let bare = Request {
@@ -288,9 +289,12 @@ mod tests {
             in_flight.give(&bare);
             in_flight.send(&bare);
             assert_eq!(in_flight.answer(end(&first).as_ref()), is_held_back);
-            assert!(!in_flight.answer(end(&first).as_ref()), "its own answer");
+            assert!(
+                !in_flight.answer(end(&first).as_ref()),
+                "the later request's own response"
+            );
         }
-        // What ends at a later entry can't be taken for answered.
+        // A response cannot be mistaken for that of a request that ends at a later entry.
         let mut in_flight = InFlight::default();
         in_flight.give(&first);
         in_flight.send(&first);
@@ -301,16 +305,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn in_a_busy_group_a_bare_commit_gives_way_to_what_follows() {
+    async fn commit_only_request_is_superseded_in_busy_group() {
         let follow = futures::stream::iter([request(1, 0), request(2, 1), request(3, 0)]);
         let mut requests = follow.chain(futures::stream::pending()).boxed();
         assert_eq!(committed(next_request(&mut requests, busy).await), Some(2));
-        // Nothing follows: it is sent after the wait, and what comes later is not lost.
+        // No request follows, so the commit is sent after the linger time.
         assert_eq!(committed(next_request(&mut requests, busy).await), Some(3));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn in_a_quiet_group_it_leaves_at_once_and_at_the_end_it_is_not_lost() {
+    async fn commit_only_request_is_sent_in_idle_group_and_at_end_of_stream() {
         let mut requests = futures::stream::iter([request(1, 0), request(2, 1)]);
         assert_eq!(
             committed(next_request(&mut requests, || None).await),
@@ -323,7 +327,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_follower_trails_if_entries_are_committed_before_its_answers() {
+    async fn follower_is_batched_if_entries_commit_before_its_responses() {
         for is_slower in [false, true] {
             let mut in_flight = InFlight::default();
             let mut paused = false;

@@ -1,4 +1,4 @@
-//! What a lagging replica is sent: the rows of a partition's state and the names of its blocks.
+//! The snapshot that a lagging replica receives: the rows of a partition's state and the IDs of its blocks.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::codec::{LogId, Stored};
 pub(crate) struct PartitionSnapshot {
     pub(crate) rows: Vec<(Bytes, Bytes)>,
     pub(crate) blocks: Vec<BlockId>,
-    /// Keeps the blocks readable while the snapshot lives. None on the receiving side.
+    /// Pins the blocks until the snapshot is dropped. `None` on the receiving side.
     pub(crate) _pin: Option<Arc<PinGuard>>,
 }
 
@@ -28,7 +28,7 @@ impl fmt::Debug for PartitionSnapshot {
     }
 }
 
-/// A captured state with what Raft must know of it.
+/// A captured state with its Raft metadata.
 pub(crate) struct Captured {
     pub(crate) last: Option<LogId>,
     pub(crate) membership: Stored,

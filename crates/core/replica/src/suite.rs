@@ -1,4 +1,5 @@
-//! openraft's test suite for log stores and state machines, run on ours, and a case that it leaves out.
+//! Test harness that runs openraft's storage test suite against this crate's log store and state machine, plus one case
+//! that the suite omits.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::machine::{Applied, Machine};
 
 struct Builder;
 
-/// Keeps the directory while a store is tested.
+/// Owns the temporary directory for the duration of a test.
 struct Guard {
     _dir: DataDir,
     _temp: TempDir,
@@ -57,13 +58,13 @@ impl StoreBuilder<TypeConfig, GroupLog, Machine, Guard> for Builder {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn openrafts_storage_suite_passes() {
+async fn openraft_storage_suite_passes() {
     Suite::test_all(Builder).await.expect("the suite passes");
 }
 
-/// What a restart has to apply may be more than the log reads at a time.
+/// A restart may have to apply more entries than one read of the log store returns.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_range_is_read_whole() {
+async fn long_range_is_read_completely() {
     const ENTRIES: u64 = 10_000;
     let temp = tempfile::tempdir().expect("a temporary directory");
     let dir = DataDir::open(&temp.path().join("data")).expect("a new data directory");
@@ -85,15 +86,15 @@ async fn a_long_range_is_read_whole() {
             }
         })
         .collect();
-    let done = Box::new(move |result| tx.send(result).expect("this test waits"));
+    let done = Box::new(move |result| tx.send(result).expect("the receiver is alive"));
     store.append(partition, entries, done);
-    rx.await.expect("an answer").expect("it is written");
+    rx.await.expect("a result").expect("the write succeeds");
     drop(store);
     let mut log = GroupLog::new(partition, Arc::new(open()));
     let read = log
         .try_get_log_entries(0..ENTRIES)
         .await
-        .expect("it is read");
+        .expect("the read succeeds");
     let indexes: Vec<u64> = read.iter().map(|entry| entry.log_id.index).collect();
     assert_eq!(indexes, (0..ENTRIES).collect::<Vec<_>>());
 }

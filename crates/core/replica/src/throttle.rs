@@ -1,17 +1,17 @@
-//! Limits the rate of transfers in the background, so that they leave processors and disk to the requests of clients.
+//! Limits the rate of background transfers, so that they leave CPU and disk bandwidth for client requests.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How far a transfer may fall behind its rate and catch up: one that was slow for a moment may be faster afterwards.
+/// The burst allowance: a transfer that fell behind the rate by up to this much may catch up.
 const CATCH_UP: Duration = Duration::from_millis(50);
 
-/// A rate that all its callers share.
+/// A rate limit shared by all its callers.
 pub(crate) struct Throttle {
     bytes_per_s: u64,
-    /// When the bytes that were counted so far have had their time by the rate.
+    /// The time at which the bytes counted so far are paid off at the configured rate.
     free_at: Mutex<Instant>,
 }
 
@@ -23,7 +23,7 @@ impl Throttle {
         }
     }
 
-    /// Counts these bytes, and waits for as long as they take by the rate.
+    /// Counts `bytes` against the limit, and waits until the rate allows them.
     pub(crate) async fn keep(&self, bytes: usize) {
         let cost = Duration::from_secs_f64(bytes as f64 / self.bytes_per_s as f64);
         let until = {
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn everyone_together_keeps_the_rate() {
+    async fn concurrent_callers_share_the_rate() {
         let throttle = Throttle::new(100_000);
         let began = Instant::now();
         let turns = (0..20).map(|_| async {
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_is_not_saved_up() {
+    async fn idle_time_does_not_accumulate_credit() {
         let throttle = Throttle::new(100_000);
         tokio::time::sleep(Duration::from_secs(60)).await;
         let began = Instant::now();

@@ -1,7 +1,7 @@
-//! The leader's stamps: a time that neither runs back nor stands still.
+//! The source of the leader's timestamps: a clock that never goes backwards and never stops.
 //!
-//! A partition's time is cluster time. If that is behind the last applied stamp, because a majority's clocks were set
-//! back, the partition continues from that stamp at the rate of the monotonic clock.
+//! A partition's time is normally cluster time. If that is behind the last applied timestamp, because a majority's
+//! clocks were set back, the partition continues from that timestamp at the rate of the monotonic clock.
 
 use levada_types::Timestamp;
 use tokio::time::Instant;
@@ -21,19 +21,19 @@ impl PartitionClock {
         }
     }
 
-    /// Takes note of a stamp that was applied.
+    /// Records the timestamp of an applied entry.
     pub(crate) fn observe(&mut self, at: Timestamp) {
         self.observe_at(at, Instant::now());
     }
 
-    /// The time now, for a stamp or for a comparison with stamps.
+    /// The partition's current time.
     pub(crate) fn now(&self, cluster_time: Timestamp) -> Timestamp {
         self.now_at(cluster_time, Instant::now())
     }
 
     fn observe_at(&mut self, at: Timestamp, monotonic: Instant) {
-        // Only a stamp ahead of the running time moves the base: an older one, replayed or
-        // overtaken, must not set time back.
+        // Only a timestamp ahead of the running time moves the base. An older one, such as that of a replayed entry,
+        // must not set the time back.
         if at >= self.running(monotonic) {
             self.last = at;
             self.seen = monotonic;
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_is_behind_goes_on_at_its_own_rate() {
+    fn time_advances_monotonically_when_cluster_time_is_behind() {
         let start = Instant::now();
         let mut clock = PartitionClock {
             last: Timestamp::ZERO,
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_stamp_does_not_set_time_back() {
+    fn older_timestamp_does_not_set_time_back() {
         let start = Instant::now();
         let mut clock = PartitionClock {
             last: Timestamp::ZERO,
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_ahead_is_taken() {
+    fn cluster_time_is_used_when_it_is_ahead() {
         let start = Instant::now();
         let clock = PartitionClock {
             last: Timestamp::from_millis(7),

@@ -1,9 +1,9 @@
-//! Batches: small proposals of a partition's lanes, on this node and on others, share log entries.
+//! Batches small proposals from the proposal queues of all nodes into shared log entries.
 //!
-//! Every replica pays for an entry, and the cost hardly depends on its size. Without batches the lanes of three nodes
-//! would write an entry each. So while an entry is being written, the proposals that arrive wait and become the next
-//! one. That one waits a moment until it has as many proposals as the last, because callers that are answered together
-//! propose again at about the same time. A lane that is alone never waits.
+//! An entry has a cost on every replica that hardly depends on its size. Without batching, each node's proposal queue
+//! would write its own entry. Instead, proposals that arrive while an entry is in flight form the next entry. That
+//! entry lingers briefly until it has as many proposals as the previous one, because callers that complete together
+//! tend to propose again together. A single caller never waits.
 
 use std::future::Future;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,19 +16,20 @@ use tokio::time::Instant;
 
 use super::ProposeError;
 
-/// Largest proposal that shares an entry, in bytes. A larger one gains nothing by it, and would delay the others while
-/// it is copied and sent.
+/// Maximum size of a proposal that shares an entry, in bytes. A larger one gains nothing from batching, and would delay
+/// the others while it is copied and sent.
 pub(super) const JOINING_BYTES_MAX: usize = 64 * 1024;
-/// Bytes of proposals in one entry; the first one is taken whatever its size.
+/// Maximum bytes of proposals in one entry. The first proposal is always included, whatever its size.
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
-/// Proposals that may wait. A lane has one under way, and another for each time that it had to send one again.
+/// Maximum number of queued proposals. Each proposal queue has one in flight, plus one for each retry.
 const WAITING_MAX: usize = 1_024;
-/// How long an entry waits for as many proposals as the last one had: the resolution of the runtime's timers.
+/// How long an entry waits for as many proposals as the previous one had. This is the resolution of the runtime's
+/// timers.
 const BATCH_WAIT: Duration = Duration::from_millis(1);
 
 pub(super) type Answer = Result<Vec<Outcome>, ProposeError>;
 
-/// The proposals of one partition that wait at its leader.
+/// The proposals of one partition that are queued at its leader.
 #[derive(Default)]
 pub(super) struct Batches {
     state: Mutex<State>,
@@ -40,12 +41,12 @@ struct State {
     waiting: Vec<Waiting>,
     /// Whether a task is writing the waiting proposals.
     is_running: bool,
-    /// How many proposals the last entry had.
+    /// Number of proposals in the previous entry.
     last_count: usize,
 }
 
 impl State {
-    /// Whether as many proposals wait as the last entry had.
+    /// Whether at least as many proposals are queued as the previous entry had.
     fn has_enough(&self) -> bool {
         self.waiting.len() >= self.last_count
     }
@@ -66,8 +67,8 @@ impl Batches {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a proposal to those that wait. Returns the receiver of its outcomes, and whether the caller must
-    /// [`run`](Self::run) the batches because no task does.
+    /// Queues a proposal. Returns a receiver for its outcomes, and whether the caller must call [`run`](Self::run)
+    /// because no task is running.
     pub(super) fn join(
         &self,
         proposal: Bytes,
@@ -75,7 +76,7 @@ impl Batches {
         let (answer, outcomes) = oneshot::channel();
         let mut state = self.state();
         if state.waiting.len() >= WAITING_MAX {
-            // While an entry finds no majority, proposals pile up: callers give up after a while and propose again.
+            // Without a quorum, proposals accumulate because callers time out and retry.
             state.drop_abandoned();
         }
         if state.waiting.len() >= WAITING_MAX {
@@ -89,7 +90,7 @@ impl Batches {
         Ok((outcomes, must_run))
     }
 
-    /// Writes one entry after another until no proposal waits. `write` returns the outcomes of each proposal.
+    /// Writes entries until the queue is empty. `write` returns the outcomes of each proposal.
     pub(super) async fn run<W, F>(&self, write: W)
     where
         W: Fn(Vec<Bytes>) -> F,
@@ -106,7 +107,7 @@ impl Batches {
             match written {
                 Ok(outcomes) => {
                     for (answer, outcomes) in answers.into_iter().zip(outcomes) {
-                        // A caller that has given up proposes again, and gets the same outcomes.
+                        // A caller that has timed out retries, and gets the same outcomes.
                         let _ = answer.send(Ok(outcomes));
                     }
                 }
@@ -124,11 +125,11 @@ impl Batches {
         }
     }
 
-    /// Waits a moment for as many proposals as the last entry had.
+    /// Waits briefly for as many proposals as the previous entry had.
     async fn gather(&self) {
         let until = Instant::now() + BATCH_WAIT;
         loop {
-            // `join` notifies when there are enough. A notification may be left from before, so this checks again.
+            // `push` notifies when there are enough. The notification may be stale, so check again.
             let more = self.more.notified();
             if self.state().has_enough() {
                 return;
@@ -165,7 +166,7 @@ mod tests {
 
     use super::*;
 
-    /// An outcome that names its proposal.
+    /// An outcome that identifies its proposal.
     fn outcome_of(proposal: &Bytes) -> Outcome {
         let received = ReceiveOutcome {
             queue: u64::from(proposal[0]),
@@ -176,7 +177,7 @@ mod tests {
         }
     }
 
-    /// Batches with a writer that reports each entry to the test, and answers when the test permits it.
+    /// Batches with a fake writer that reports each entry to the test, and completes it when the test adds a permit.
     struct Rig {
         batches: Arc<Batches>,
         entries: mpsc::UnboundedReceiver<Vec<Bytes>>,
@@ -222,11 +223,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_arrives_while_an_entry_is_on_its_way_goes_as_the_next() {
+    async fn proposals_arriving_during_a_write_share_the_next_entry() {
         let mut rig = Rig::new();
         let begun = Instant::now();
         let first = rig.propose(1);
-        assert_eq!(rig.entry().await, [1], "one that is alone goes at once");
+        assert_eq!(rig.entry().await, [1], "a single proposal does not linger");
         let (second, third) = (rig.propose(11), rig.propose(2));
         rig.may_answer.add_permits(2);
         assert_eq!(rig.entry().await, [11, 2]);
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_entry_waits_for_as_many_as_the_last_had_but_not_for_long() {
+    async fn entry_lingers_briefly_for_the_previous_batch_size() {
         let mut rig = Rig::new();
         rig.may_answer.add_permits(9);
         let begun = Instant::now();
@@ -255,11 +256,15 @@ mod tests {
         assert_eq!(begun.elapsed(), BATCH_WAIT);
         let _sixth = rig.propose(6);
         assert_eq!(rig.entry().await, [6]);
-        assert_eq!(begun.elapsed(), BATCH_WAIT, "the last one had no more");
+        assert_eq!(
+            begun.elapsed(),
+            BATCH_WAIT,
+            "the previous entry also had one proposal"
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn for_whom_nobody_waits_is_not_written() {
+    async fn abandoned_proposal_is_not_written() {
         let mut rig = Rig::new();
         let _first = rig.propose(1);
         assert_eq!(rig.entry().await, [1]);
@@ -274,7 +279,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bounds_are_kept() {
+    async fn queue_length_and_entry_size_are_bounded() {
         let batches = Batches::default();
         let large = Bytes::from(vec![0; BATCH_BYTES_MAX / 2 + 1]);
         let kept: Vec<_> = (0..WAITING_MAX)
@@ -284,7 +289,7 @@ mod tests {
         assert_eq!(batches.take().0.len(), 1, "two are too large together");
         let _last = batches.join(Bytes::new()).unwrap();
         drop(kept);
-        // As many wait as are allowed, but all except one are abandoned: a new one is accepted.
+        // The queue is full, but all proposals except one are abandoned, so a new one is accepted.
         let _next = batches.join(Bytes::new()).unwrap();
         assert_eq!(batches.take().0.len(), 2);
         assert_eq!(batches.take().0.len(), 0);

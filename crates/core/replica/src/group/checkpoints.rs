@@ -1,6 +1,7 @@
-//! Checkpoints of a replica, and the purges of its log that they allow.
+//! Writes checkpoints of a replica, and purges the log entries that they cover.
 //!
-//! The log is purged up to the checkpoint before the newest, so that either of the two on the disk is enough for a start. ADR 12.
+//! The log is purged only up to the second-newest checkpoint, so that either of the two on disk suffices for a restart
+//! (ADR 12).
 
 use std::io;
 use std::time::Duration;
@@ -11,9 +12,10 @@ use tokio::time::{Instant, timeout};
 use super::Group;
 use crate::machine::Saved;
 
-/// How long a checkpoint is waited for.
+/// Timeout for writing a checkpoint.
 const SAVE_MAX: Duration = Duration::from_secs(60);
-/// openraft ignores the wish for a checkpoint until it has learned of the end of the last, so it is repeated.
+/// openraft ignores a checkpoint trigger until it has processed the completion of the previous one, so the trigger is
+/// retried.
 const WISH_AGAIN: Duration = Duration::from_millis(50);
 /// A new member replays a log of at most this size instead of receiving a snapshot.
 const LEARNER_REPLAY_BYTES_MAX: u64 = 1024 * 1024;
@@ -26,12 +28,12 @@ impl Group {
         self.save_until(|saved| saved.newest >= applied).await
     }
 
-    /// As [`Self::checkpoint`]. If the partition is at rest, it is written twice, so that all of its log can go.
+    /// Like [`Self::checkpoint`], but an idle partition is checkpointed twice, so that its whole log can be purged.
     #[boxed]
     pub async fn release_log(&self) -> io::Result<()> {
         self.checkpoint().await?;
         let newest = self.applied.saved().borrow().newest;
-        // A member that lacks an entry would need a snapshot in its place.
+        // A member that lacks a purged entry would need a snapshot instead.
         if self.applied.last_index() == newest && Some(self.settled_index()) >= newest {
             self.save_until(|saved| saved.previous >= newest).await?;
         }

@@ -1,4 +1,4 @@
-//! A replica's part in a backup: pausing writes, and preserving the state at a log index.
+//! Backup support in a replica: pausing writes, and preserving the state at a log index.
 
 use std::sync::Arc;
 use std::time::Duration;

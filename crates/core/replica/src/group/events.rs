@@ -1,4 +1,4 @@
-//! What applied entries leave for the leader to do.
+//! Collects the effects of applied entries that the leader must act on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,23 +11,23 @@ use tokio::sync::Notify;
 
 use super::row_changes::{RowChanges, RowKey};
 
-/// Blocks that could not be read and wait to be fetched from a peer. Any others are found again at their next read.
+/// Maximum number of unreadable blocks queued for repair from a peer. Any others are reported again on their next read.
 const UNREADABLE_MAX: usize = 64;
-/// Arrivals that wait for the listener. Further ones are missing from their traces.
+/// Maximum number of arrivals queued for the listener. Further arrivals are omitted from their traces.
 const ARRIVALS_MAX: usize = 16_384;
 
-/// What applied entries left for the leader to do, collected until the listener takes it.
+/// Accumulates the effects of applied entries until the listener takes them.
 #[derive(Debug)]
 pub struct Events {
     pending: Mutex<Pending>,
     notify: Notify,
     catalog_generation: AtomicU64,
     row_changes: Arc<RowChanges>,
-    /// When the listener wakes by itself, in milliseconds of the partition's time.
+    /// When the listener's own timer fires, in milliseconds of the partition's time.
     armed_ms: AtomicU64,
 }
 
-/// The collected effects of all entries since the listener took the last ones.
+/// The effects of all entries applied since the listener's last call.
 #[derive(Debug, Default)]
 pub struct Pending {
     /// Queues in which messages became claimable, and how many.
@@ -46,7 +46,7 @@ pub struct Pending {
     pub catalog_other: bool,
     /// Whether the whole state was replaced by a snapshot.
     pub replaced: bool,
-    /// Blocks that this node could not read when it had to send them.
+    /// Blocks that this node failed to read while sending a snapshot.
     pub unreadable: BTreeSet<BlockId>,
 }
 
@@ -63,7 +63,7 @@ impl Default for Events {
 }
 
 impl Events {
-    /// Sets when the listener wakes by itself. Only an earlier due time notifies it.
+    /// Sets when the listener's own timer fires. Only an earlier due time notifies the listener.
     pub fn arm(&self, due: Option<Timestamp>) {
         self.armed_ms.store(
             due.map_or(u64::MAX, Timestamp::as_millis),
@@ -133,7 +133,7 @@ impl Events {
         &self.row_changes
     }
 
-    /// Rises with each change of the catalog, before the change is answered.
+    /// A counter that is incremented on each catalog change, before the change is acknowledged.
     pub fn catalog_generation(&self) -> u64 {
         self.catalog_generation.load(Ordering::Acquire)
     }
@@ -148,7 +148,7 @@ impl Events {
         self.notify.notify_one();
     }
 
-    /// A block of the partition could not be read.
+    /// Reports that a block of the partition could not be read.
     pub(crate) fn unreadable(&self, block: BlockId) {
         let mut pending = self.pending.lock().unwrap_or_else(|e| e.into_inner());
         if pending.unreadable.len() < UNREADABLE_MAX {
@@ -158,7 +158,7 @@ impl Events {
         self.notify.notify_one();
     }
 
-    /// Waits until there are effects or an earlier due time, and takes the effects. For one caller.
+    /// Waits for new effects or an earlier due time, and takes the effects. Supports only one caller.
     #[boxed]
     pub async fn next(&self) -> Pending {
         self.notify.notified().await;

@@ -1,8 +1,8 @@
 //! Installs a snapshot from a leader: one at a time, and only if the log does not reach its last entry.
 //!
-//! This works around two faults of openraft. After a snapshot that ends within the log it stops applying (its issue
-//! 2170). And it purges the entries that a snapshot covers as soon as it gets the snapshot, although they may still
-//! have to be applied while the previous snapshot is being installed (its issue 2116). See ADR 13.
+//! This works around two openraft bugs. It stops applying entries after a snapshot that ends within the log (openraft
+//! issue 2170). It also purges the entries that a snapshot covers on receipt, although they may still have to be
+//! applied while the previous snapshot is being installed (openraft issue 2116). See ADR 13.
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
@@ -14,8 +14,7 @@ use crate::snapshot::PartitionSnapshot;
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
 
 impl Group {
-    /// Returns when the replica has the snapshot's state, with the vote that it knows by then; or an error that says
-    /// why the replica has stopped.
+    /// Installs the snapshot and returns the replica's current vote. An error describes why the replica has stopped.
     pub(crate) async fn install(&self, vote: Vote, snapshot: RaftSnapshot) -> Result<Vote, String> {
         let _permit = self.installs.acquire().await.map_err(|e| e.to_string())?;
         // If the log has the snapshot's last entry, this only marks the entries up to it as committed.

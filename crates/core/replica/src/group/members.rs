@@ -1,4 +1,4 @@
-//! Changes of a group's members: its creation, new members, voters.
+//! Raft membership changes: initializing a group, adding learners, and changing voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -13,11 +13,11 @@ use openraft::impls::BasicNode;
 use super::{Group, ProposeError, leader_of};
 use crate::config::TypeConfig;
 
-/// A new member that has received nothing more of a partition for this long is removed, and added again later.
+/// A learner that makes no progress for this long is removed, and added again later.
 pub(super) const LEARNING_STALL: Duration = Duration::from_secs(10);
 
 impl Group {
-    /// Makes this group: once, on one node, with all its first members.
+    /// Initializes the group with its first members. Must be called on one node only; repeated calls have no effect.
     #[boxed]
     pub async fn initialize(&self, members: &BTreeMap<NodeId, String>) -> Result<(), ProposeError> {
         let stopped = |e: String| ProposeError::Stopped(e);
@@ -52,7 +52,7 @@ impl Group {
         purged.map_or(0, |id| id.index)
     }
 
-    /// Adds a member without a vote. Returns when it has all that was in the log at the call. At the leader.
+    /// Adds a learner, and waits until it has every entry that was in the log at the time of the call. Leader only.
     #[boxed]
     pub async fn learn(&self, new: NodeId, address: &str) -> Result<(), ProposeError> {
         if let Err(error) = self.compact_for_learner().await {
@@ -88,8 +88,8 @@ impl Group {
                 Ok(metrics) => break metrics,
                 Err(_) if progress() != before => {}
                 Err(_) => {
-                    // openraft may have stopped sending to it for good. Removing the member and adding it again
-                    // starts that anew; the member keeps what it has received.
+                    // openraft may have stopped replicating to the learner permanently. Removing it and adding it again
+                    // restarts replication; the learner retains what it has received.
                     let nodes = BTreeSet::from([new.0]);
                     self.raft
                         .change_membership(ChangeMembers::RemoveNodes(nodes), false)
@@ -106,8 +106,8 @@ impl Group {
         Err(ProposeError::NotLeader(leader))
     }
 
-    /// Makes exactly these members the voters; they must have the partition already (see [`Self::learn`]). With
-    /// `others_learn`, former voters stay as learners. At the leader.
+    /// Replaces the set of voters. The new voters must already be caught up (see [`Self::add_learner`]). With
+    /// `retain_as_learners`, former voters become learners. Leader only.
     #[boxed]
     pub async fn set_voters(
         &self,
@@ -122,7 +122,7 @@ impl Group {
         Ok(())
     }
 
-    /// Replaces the addresses of members. At the leader.
+    /// Replaces the addresses of members. Leader only.
     #[boxed]
     pub async fn set_addresses(
         &self,
@@ -137,7 +137,7 @@ impl Group {
         Ok(())
     }
 
-    /// Removes a member that does not vote. At the leader.
+    /// Removes a learner. Leader only.
     #[boxed]
     pub async fn forget_learner(&self, node: NodeId) -> Result<(), ProposeError> {
         let nodes = BTreeSet::from([node.0]);

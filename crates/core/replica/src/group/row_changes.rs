@@ -1,4 +1,4 @@
-//! Reports which catalog rows have changed: all of them to each feed, and one row to each of its watches.
+//! Publishes changes of catalog rows. A feed receives all changes, and a watch those of one row.
 //!
 //! Changes are published while the entry is applied, so a subscriber's view is as recent as the local catalog. Applying an
 //! entry never waits for a subscriber.
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::{broadcast, watch};
 
-/// Changes that wait for the slowest feed. A feed that falls further behind rescans the catalog.
+/// Maximum number of changes buffered for the slowest feed. A feed that falls further behind rescans the catalog.
 const BACKLOG_MAX: usize = 4_096;
 
 /// Identifies a row of the catalog.
@@ -111,7 +111,7 @@ pub struct RowWatch {
 }
 
 impl RowWatch {
-    /// Waits until the row may have changed since the last call, or since the watch was created. It can be cancelled.
+    /// Waits until the row may have changed since the last call, or since the watch was created. Cancel safe.
     pub async fn changed(&mut self) {
         if let Some(receiver) = &mut self.receiver {
             // The sender outlives its receivers.
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_wakes_only_for_its_row_or_a_snapshot() {
+    fn watch_wakes_only_for_its_row_or_a_snapshot() {
         let changes = Arc::new(RowChanges::default());
         let mut watch = changes.watch(RowKey::Id(1));
         drop(changes.watch(RowKey::Id(1)));

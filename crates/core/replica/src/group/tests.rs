@@ -1,9 +1,9 @@
-//! The status of a group.
+//! Tests of `GroupStatus`.
 
 use super::*;
 
 #[test]
-fn a_voter_that_was_replaced_is_seen_by_its_address() {
+fn replaced_voter_is_detected_by_duplicate_address() {
     let address = |(node, at): (u64, &str)| (NodeId(node), at.to_owned());
     let status = |voters: &[u64]| GroupStatus {
         partition: PartitionId(1),

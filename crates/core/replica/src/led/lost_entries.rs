@@ -1,4 +1,4 @@
-//! A replica that has lost entries, or whose leader has, is fenced.
+//! Tests that a replica is fenced if it or its leader has lost entries.
 
 use levada_rpc::Fence;
 
@@ -17,9 +17,9 @@ fn fence_reason(follower: &Follower) -> Option<Fence> {
     follower.replicas.peers.roster().fence_reason()
 }
 
-/// This is all that a leader of version 0.3.0 reveals.
+/// A leader of version 0.3.0 provides no other evidence of the loss.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_heartbeat_for_a_missing_entry_shows_that_the_log_has_shrunk() {
+async fn heartbeat_for_missing_entry_fences_the_follower() {
     let dir = tempfile::tempdir().unwrap();
     let follower = follower_with_ten_entries(dir.path()).await;
     let heartbeat = AppendEntriesRequest {
@@ -36,7 +36,7 @@ async fn a_heartbeat_for_a_missing_entry_shows_that_the_log_has_shrunk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_contradicts_a_commit_is_not_installed() {
+async fn snapshot_conflicting_with_a_commit_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
     let follower = follower_with_ten_entries(dir.path()).await;
     assert!(follower.install(2, id(2, 8)).await.is_err());
@@ -45,7 +45,7 @@ async fn a_snapshot_that_contradicts_a_commit_is_not_installed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_tells_whether_it_has_an_entry_unless_that_part_is_purged() {
+async fn log_contains_is_unknown_only_for_purged_entries_of_earlier_terms() {
     let dir = tempfile::tempdir().unwrap();
     let follower = follower_with_ten_entries(dir.path()).await;
     let log = GroupLog::new(P, follower.stores.log.clone());

@@ -1,4 +1,4 @@
-//! When the exit of a Raft task aborts the process.
+//! Tests of the watchdog that aborts the process when a Raft task exits.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +11,7 @@ use super::{Follower, PATIENCE};
 use crate::{Group, Host};
 
 #[tokio::test]
-async fn an_unexpected_exit_aborts_the_process() {
+async fn unexpected_raft_exit_aborts_the_process() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let follower = Follower::start(directory.path()).await;
     follower.group.raft().shutdown().await.expect("Raft stops");
@@ -24,7 +24,7 @@ async fn an_unexpected_exit_aborts_the_process() {
 }
 
 #[test]
-fn a_runtime_shutdown_does_not_abort_the_process() {
+fn runtime_shutdown_does_not_abort_the_process() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let runtime = Runtime::new().expect("a runtime");
     let follower = runtime.block_on(Follower::start(directory.path()));

@@ -1,4 +1,5 @@
-//! Tracks which log entries hold the payloads of unsealed stream records, so that their blocks need not copy them.
+//! Tracks which log entries hold the payloads of stream records that are not yet in a block, so that the block need not
+//! copy them.
 //!
 //! This is local to a node and optional: a record without an origin is stored in its block.
 
@@ -9,7 +10,7 @@ use levada_engine::SealedBlock;
 use levada_storage::log::{CachedEntry, Origin};
 use levada_types::LogId;
 
-/// By shard, in order of position.
+/// The origins of each shard's records, sorted by position.
 #[derive(Default)]
 pub(super) struct Origins(BTreeMap<LogId, Vec<Origin>>);
 

@@ -20,12 +20,12 @@ use crate::network::{self, method, refusal};
 use crate::receive_limit::ReceiveLimit;
 use crate::{codec, proto};
 
-/// How long the answer to a vote request waits for this node itself to notice that the leader's process is gone.
+/// How long a vote request waits for this node to detect by itself that the leader's process has exited.
 const DEATH_NOTICE: Duration = Duration::from_millis(60);
 
 impl Replicas {
-    /// Whether the node's process is known to be gone. Waits a moment for it, as this node may notice it some
-    /// milliseconds after the candidate whose vote request it answers.
+    /// Whether the node's process is known to have exited. Waits briefly, because this node may detect the exit a few
+    /// milliseconds later than the candidate did.
     async fn is_dead(&self, node: NodeId) -> bool {
         let mut dead = self.dead.subscribe();
         let seen = dead.wait_for(|gone| gone.contains(&node));
@@ -52,7 +52,7 @@ impl Replicas {
         Err(RemoteError::new(refusal::NOT_FOR_THIS_NODE, message))
     }
 
-    /// Answers one call of a peer.
+    /// Handles one call from a peer.
     #[boxed]
     pub async fn call(
         &self,
@@ -127,8 +127,9 @@ impl Replicas {
         let reply = group.raft().append_entries(rpc).await.map_err(stopped)?;
         match reply {
             AppendEntriesResponse::HigherVote(_) => {}
-            // A heartbeat names the last entry that this replica has confirmed, so the log has shrunk. This also works
-            // with leaders of versions without timelines. A delayed heartbeat may be meant for a removed replica.
+            // A heartbeat refers to the last entry that this replica has acknowledged, so a conflict means that the log
+            // has lost entries. This also works with older leaders that have no timelines. A delayed heartbeat may be
+            // meant for a removed replica, however.
             AppendEntriesResponse::Conflict
                 if self.peers.roster().is_checked() && !self.was_given_away(group.id()) =>
             {
@@ -183,8 +184,8 @@ impl Replicas {
             codec::required_vote(request.vote).map_err(malformed)?,
             request.last.as_ref().map(codec::log_id_from),
         );
-        // The lease of a process that is gone is void. That it is gone this node must have seen itself, by a
-        // broken connection and a port that refuses; it does not rely on the candidate.
+        // The lease of an exited process is void. This node does not trust the candidate on that: it must itself have
+        // seen the connection break, followed by "connection refused".
         let leader_is_gone = match group.leader() {
             Some(leader)
                 if leader != self.node
@@ -209,7 +210,7 @@ impl Replicas {
         Ok(reply.encode_to_vec().into())
     }
 
-    /// Answers a peer's stream of AppendEntries, in order, until one side ends it.
+    /// Handles a peer's stream of AppendEntries requests in order, until either side closes it.
     #[boxed]
     pub async fn stream(
         &self,

@@ -9,7 +9,7 @@ use levada_storage::{NODE_STATE, StateKey};
 
 use super::Replicas;
 
-/// In [`NODE_STATE`]. Older versions preserve and ignore it.
+/// The key of the scrub progress in [`NODE_STATE`]. Older versions preserve and ignore it.
 const PROGRESS: StateKey = StateKey::new(0x20).expect("the key is not reserved");
 
 impl Replicas {
@@ -37,7 +37,7 @@ impl Replicas {
         self.log.state(NODE_STATE, PROGRESS)
     }
 
-    /// Writes a small value to the log in the background.
+    /// Stores the scrub progress in the log, in the background.
     pub fn store_scrub_progress(&self, value: Bytes) {
         // Adding to a full queue would block.
         if self.log.stats().queue_bytes.load(Ordering::Relaxed) == 0 {

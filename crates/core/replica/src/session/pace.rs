@@ -1,10 +1,10 @@
-//! Decides when a session sends. A request costs both nodes wake-ups and the follower a sync, however little it
-//! carries, so under load those that no caller waits for are saved (ADR 46):
+//! Flow control of a replication session. Every request costs a wake-up on both nodes and a sync on the follower,
+//! however small it is. Under load, two kinds of requests that no caller waits for are therefore merged (ADR 46):
 //!
-//! - A request with only the commit index waits for the next entries, which carry the index too.
-//! - A follower that the majority keeps overtaking trails: it gets several entries at a time.
+//! - A commit-only request lingers for the next entries, which carry the commit index too.
+//! - A slow follower, which the quorum repeatedly commits without, receives several entries per request.
 //!
-//! Both only delay a message, which Raft allows, and both stop as soon as a delay has saved nothing.
+//! Both only delay messages, which Raft allows, and both stop as soon as a delay has saved no request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,32 +16,33 @@ use tokio::time::Instant;
 
 use super::Request;
 
-/// A group is busy while its entries follow each other within this. In a quiet one the followers learn of a
-/// commit at once, and so does a long poll that waits at one of them.
+/// A group is busy while its entries arrive within this interval. In an idle group, commits are sent immediately, so
+/// that long polls on the followers are not delayed.
 const BUSY_INTERVAL: Duration = Duration::from_millis(4);
-/// How long a bare commit waits in a busy group.
+/// How long a commit-only request lingers in a busy group.
 const COMMIT_HOLD: Duration = Duration::from_millis(1);
 
-/// A group is crowded after so many requests in a row of [`CROWD_BYTES`], each within [`CROWD_INTERVAL`].
+/// A group is heavily loaded after this many consecutive requests of [`HEAVY_LOAD_BYTES`], each within
+/// [`HEAVY_LOAD_INTERVAL`].
 const CROWD_REQUESTS: u32 = 8;
-/// Less is the work of a few callers. More pays for its request, and a pause after it would limit the throughput.
+/// Smaller requests come from only a few callers. Larger ones amortize their cost, and a delay would limit throughput.
 const CROWD_BYTES: std::ops::Range<usize> = 4 * 1024..512 * 1024;
 const CROWD_INTERVAL: Duration = Duration::from_millis(20);
-/// How long a bare commit waits in a crowded group at most.
+/// The longest that a commit-only request lingers in a heavily loaded group.
 const CROWD_HOLD_MAX: Duration = Duration::from_millis(10);
 
-/// A follower trails from this score on. To be overtaken adds two, anything else takes one off.
+/// A follower is batched from this score up. Missing the quorum adds two, and any other response subtracts one.
 const OVERTAKEN_SCORE: u32 = 4;
-/// A trailing follower gets a request after so many entries.
+/// Target number of entries per request to a batched follower.
 const TRAIL_ENTRIES: u32 = 4;
-/// Or after so many, if they fill no more than half of [`CROWD_BYTES`].
+/// The target for small entries, which together fill at most half of [`HEAVY_LOAD_BYTES`].
 const TRAIL_SMALL_ENTRIES: u32 = 8;
-/// The longest pause: what a commit loses once, when the other follower stalls.
+/// The longest delay between batches. It bounds the one-time commit latency if the other follower stalls.
 const TRAIL_PAUSE_MAX: Duration = Duration::from_millis(20);
-/// Then it races again, as it may have become the quicker one.
+/// Batching stops after this time, because the follower may have become the faster one.
 const TRAIL_FOR: Duration = Duration::from_secs(1);
 
-/// A group's one place for a follower that trails. Two would make the majority wait for their pauses.
+/// A group's single slot for a batched follower. With two batched followers, the quorum would wait for their delays.
 #[derive(Clone)]
 pub(crate) struct Seat {
     place: Arc<Semaphore>,
@@ -49,13 +50,13 @@ pub(crate) struct Seat {
 }
 
 impl Seat {
-    /// That of a group whose leader writes to this disk.
+    /// Creates the slot for a group whose leader writes to `disk`.
     pub(crate) fn new(disk: Slowness) -> Self {
         let place = Arc::new(Semaphore::new(1));
         Self { place, disk }
     }
 
-    /// Nobody trails on slow disks: there a commit gains more from the quickest two of three syncs than from saved work.
+    /// Fails on a slow disk, where committing on the fastest two of three syncs gains more than batching saves.
     fn take(&self) -> Option<OwnedSemaphorePermit> {
         if self.disk.is_slow() {
             return None;
@@ -75,15 +76,15 @@ struct Trail {
     _seat: OwnedSemaphorePermit,
 }
 
-/// What one session has seen of its group's load.
+/// Tracks a group's load as seen by one session, and derives the delays.
 #[derive(Default)]
 pub(super) struct Pace {
     last: Option<Instant>,
-    /// Between the last two requests with entries.
+    /// Time between the last two requests with entries.
     interval: Option<Duration>,
-    /// Moving average of the intervals while the group is crowded.
+    /// Moving average of the intervals under heavy load.
     usual: Duration,
-    /// Requests in a row that count towards [`CROWD_REQUESTS`].
+    /// Consecutive requests that count towards [`HEAVY_LOAD_REQUESTS`].
     crowded: u32,
     overtaken: u32,
     seat: Seat,
@@ -98,7 +99,7 @@ impl Pace {
         }
     }
 
-    /// How long a bare commit waits for entries, if at all.
+    /// How long a commit-only request waits for entries, if at all.
     pub(super) fn commit_hold(&self) -> Option<Duration> {
         if self.trail.is_some() {
             None
@@ -110,7 +111,7 @@ impl Pace {
         }
     }
 
-    /// Notes a request that is sent. Returns how long to pause before the next one is taken.
+    /// Records a sent request. Returns how long to wait before taking the next one.
     pub(super) fn sent(&mut self, request: &Request, now: Instant) -> Option<Duration> {
         let bytes = request.entries.iter().map(|entry| match &entry.payload {
             EntryPayload::Normal(command) => command.len(),
@@ -119,7 +120,7 @@ impl Pace {
         let bytes: usize = bytes.sum();
         let is_of_crowd = CROWD_BYTES.contains(&bytes);
         if let Some(Trail { until, .. }) = self.trail {
-            // Else nothing was merged, or the majority has waited for this follower.
+            // Batching helped only if it merged entries and the quorum did not wait for this follower.
             let has_saved = match &request.entries[..] {
                 [first, _, ..] => Some(first.log_id) <= request.leader_commit,
                 _ => false,
@@ -128,7 +129,7 @@ impl Pace {
                 *self = Self::new(self.seat.clone());
             }
         } else if request.entries.is_empty() {
-            // It was held in vain: somebody may be waiting for this commit before it goes on.
+            // Lingering saved nothing, and a client may be waiting for this commit before it sends more.
             if self.is_crowded() {
                 self.crowded = 0;
             }
@@ -146,7 +147,7 @@ impl Pace {
         self.trail.is_some().then_some(pause)
     }
 
-    /// Notes the answer to a request with entries, and whether these were committed before it came.
+    /// Records the response to a request with entries, and whether they were committed before it arrived.
     pub(super) fn answered(&mut self, is_overtaken: bool) {
         self.overtaken = if is_overtaken {
             (self.overtaken + 2).min(OVERTAKEN_SCORE + 1)
@@ -192,7 +193,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
     const CROWD: usize = CROWD_BYTES.start;
 
-    /// A pace that has sent an entry of so many bytes at each interval, and the time of the last.
+    /// Returns the state after entries of `bytes` were sent at each `interval`, and the time of the last one.
     fn after(interval: Duration, bytes: usize) -> (Pace, Instant) {
         let (mut pace, mut now) = (Pace::default(), Instant::now());
         for _ in 0..=CROWD_REQUESTS {
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_commit_waits_by_the_load() {
+    fn commit_linger_depends_on_load() {
         assert_eq!(Pace::default().commit_hold(), None);
         for (interval, bytes, hold) in [
             (3 * MS, 100, Some(COMMIT_HOLD)),
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_hold_in_vain_is_not_repeated() {
+    fn long_linger_that_saved_nothing_is_not_repeated() {
         let (mut pace, now) = after(5 * MS, CROWD);
         pace.sent(&request(1, 0), now + 10 * MS);
         pace.sent(&request_of(1, 2..3, CROWD), now + 11 * MS);
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_overtaken_follower_of_a_crowded_group_trails() {
+    fn follower_is_not_batched_unless_slow_and_heavily_loaded() {
         for (bytes, answers) in [
             (CROWD, &[true, false, false, true, false, false, true][..]),
             (100, &[true; 7]),
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_trails_further_behind_small_entries() {
+    fn small_entries_get_larger_batches() {
         for (bytes, pause) in [(32 * 1024, 8 * MS), (33 * 1024, 4 * MS)] {
             let (mut pace, now) = after(MS, bytes);
             pace.answered(true);
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn one_follower_of_a_group_trails_at_a_time() {
+    fn only_one_follower_per_group_is_batched() {
         let (mut first, _) = trailing();
         let (mut second, now) = after(3 * MS, CROWD);
         second.seat = first.seat.clone();
@@ -277,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn no_follower_trails_while_the_disk_is_slow() {
+    fn no_follower_is_batched_while_disk_is_slow() {
         let (mut pace, now) = after(3 * MS, CROWD);
         let disk = Slowness::default();
         pace.seat = Seat::new(disk.clone());
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn it_trails_while_the_majority_does_without_it() {
+    fn batching_continues_only_while_quorum_commits_without_the_follower() {
         let merged = request_of(4, 2..6, CROWD);
         let (mut pace, now) = trailing();
         assert_eq!(pace.sent(&merged, now), Some(TRAIL_PAUSE_MAX));
@@ -300,7 +301,7 @@ mod tests {
             ("one entry", request_of(2, 2..3, CROWD), Duration::ZERO),
             ("no entry", request(1, 0), Duration::ZERO),
             ("far behind", request_of(200, 2..200, CROWD), Duration::ZERO),
-            ("races again", request_of(4, 2..6, CROWD), TRAIL_FOR),
+            ("expired", request_of(4, 2..6, CROWD), TRAIL_FOR),
         ] {
             let (mut pace, now) = trailing();
             assert_eq!(pace.sent(&request, now + later), None, "{why}");

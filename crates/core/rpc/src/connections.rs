@@ -1,7 +1,7 @@
-//! Bounds the connections of a peer port: how many there are, and how long one may stay without opening a link.
+//! Limits the number of connections to the peer port, and how long one may stay open without opening a link.
 //!
-//! When there are as many as allowed, the oldest connection without a link is closed for a new one. So clients that
-//! only connect can't lock peers out. Called by `server`.
+//! At the limit, the oldest connection without a link is closed to admit a new one, so idle clients cannot lock out
+//! peers. Used by `server`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,7 +25,7 @@ pub(crate) struct Connections {
     permits: Arc<Semaphore>,
     /// How long a connection may take to open its first link.
     first_link_max: Duration,
-    /// Those that have opened no link yet, in the order of arrival. Cancelling the token closes the connection.
+    /// Connections that have not opened a link yet, in order of arrival. Cancelling the token closes the connection.
     linkless: Mutex<BTreeMap<u64, CancellationToken>>,
     next: AtomicU64,
 }
@@ -50,7 +50,7 @@ impl Connections {
         self.linkless.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Accepts a connection as soon as there is a permit for it.
+    /// Admits a connection as soon as a permit is available.
     pub(crate) async fn admit<C>(self: Arc<Self>, io: C) -> io::Result<Admitted<C>> {
         let permit = match Arc::clone(&self.permits).try_acquire_owned() {
             Ok(permit) => permit,
@@ -63,7 +63,7 @@ impl Connections {
         Ok(Admitted {
             io,
             expiry: Some(Box::pin(async move {
-                // After a timeout and after a cancellation alike the connection must be closed.
+                // The connection is closed after either a timeout or a cancellation.
                 let _ = waited.await;
             })),
             admission: Admission(Arc::new(Entry {
@@ -97,12 +97,12 @@ impl Drop for Entry {
     }
 }
 
-/// The part of a connection that its requests can reach.
+/// A handle to a connection's admission state, available to its requests.
 #[derive(Clone)]
 pub(crate) struct Admission(Arc<Entry>);
 
 impl Admission {
-    /// To be called when the connection has opened a link: then it may stay.
+    /// Records that the connection has opened a link, which exempts it from the timeout and from eviction.
     pub(crate) fn has_link(&self) {
         if !self.0.has_link.swap(true, Ordering::Relaxed) {
             self.0.connections.linkless().remove(&self.0.number);

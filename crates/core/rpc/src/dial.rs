@@ -1,4 +1,4 @@
-//! Connects to a peer and opens the three links. Called by `keeper` only.
+//! Connects to a peer and opens the three links. Used only by `connection_manager`.
 //!
 //! [`connect`] is the only place that builds a channel. TLS between nodes is a [`Transport`](crate::Transport).
 
@@ -25,7 +25,7 @@ use crate::proto::{Frames, Greeting, Verdict};
 use crate::roster::{Remote, Roster};
 use crate::transport::{Connector, Transport};
 
-/// Metadata of a link's request.
+/// Metadata keys of the request that opens a link.
 pub(crate) const CLASS_KEY: &str = "levada-class";
 pub(crate) const NODE_KEY: &str = "levada-node";
 pub(crate) const CLUSTER_KEY: &str = "levada-cluster";

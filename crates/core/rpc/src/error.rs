@@ -1,33 +1,32 @@
-//! How calls and streams fail.
+//! The errors of calls and streams.
 
 use crate::limits::BODY_BYTES_MAX;
 
-/// Codes of [`RemoteError`] that this crate gives itself. Handlers choose theirs below
-/// [`code::RESERVED_MIN`].
+/// The [`RemoteError`] codes that this crate generates. Handlers must use codes below [`code::RESERVED_MIN`].
 pub mod code {
-    /// The first of the codes that belong to this crate.
+    /// The lowest code that is reserved for this crate.
     pub const RESERVED_MIN: u32 = 0xffff_ff00;
-    /// The handler panicked, or ended without an answer.
+    /// The handler panicked, or exited without a response.
     pub const HANDLER_FAILED: u32 = 0xffff_ff01;
     /// A body was larger than [`crate::limits::BODY_BYTES_MAX`].
     pub const TOO_LARGE: u32 = 0xffff_ff02;
-    /// The peer is working on as many calls of this link as it accepts. Callers get
-    /// [`super::CallError::Overloaded`] in its place.
+    /// The peer has reached its limit of concurrent calls on this link. Callers see it as
+    /// [`super::CallError::Overloaded`].
     pub const OVERLOADED: u32 = 0xffff_ff03;
 }
 
-/// An answer that is an error, given by the peer's handler or by the peer's side of the link.
+/// An error response from the peer's handler or from its RPC layer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the peer returned error {code}: {message}")]
 pub struct RemoteError {
-    /// What the handler chose, or one of [`code`].
+    /// The handler's error code, or one of [`code`].
     pub code: u32,
-    /// What went wrong, in words.
+    /// A description of the error.
     pub message: String,
 }
 
 impl RemoteError {
-    /// An error of the given code.
+    /// Creates an error with the given code and message.
     pub fn new(code: u32, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -36,28 +35,28 @@ impl RemoteError {
     }
 }
 
-/// Why a call has no answer.
+/// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// There is no link to the peer, or it broke before the answer came.
+    /// There is no link to the peer, or it broke before the response arrived.
     #[error("the peer cannot be reached (request {})", if *.sent { "may have arrived" } else { "not sent" })]
     Unreachable {
-        /// Whether the call was sent. If not, the peer has surely not received it.
+        /// Whether the call was sent. If false, the peer has certainly not received it.
         sent: bool,
     },
-    /// No answer came in the time that was given. The peer may still have received the call.
+    /// No response arrived before the timeout. The peer may still have received the call.
     #[error("the request to the peer timed out")]
     TimedOut,
-    /// This side's queue, or the peer, is full. The peer has surely not begun the call.
+    /// The local queue or the peer is at capacity. The peer has certainly not started the call.
     #[error("too many requests to this peer are pending")]
     Overloaded,
-    /// The body is larger than a frame may be. Nothing was sent.
+    /// The body exceeds the frame size limit. Nothing was sent.
     #[error("the RPC request body ({bytes} bytes) exceeds the limit of {BODY_BYTES_MAX} bytes")]
     TooLarge {
         /// The body's size.
         bytes: usize,
     },
-    /// The peer answered with an error.
+    /// The peer returned an error.
     #[error(transparent)]
     Remote(#[from] RemoteError),
 }
@@ -65,10 +64,10 @@ pub enum CallError {
 /// Why an item could not be sent on a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Closed {
-    /// The peer takes no more items, or the link broke.
+    /// The peer has dropped its receiver, or the link broke.
     #[error("the RPC stream is closed")]
     Ended,
-    /// The item is larger than a frame may be. It was not sent; the stream goes on.
+    /// The item exceeds the frame size limit. It was not sent, and the stream remains open.
     #[error("the RPC stream item ({bytes} bytes) exceeds the limit of {BODY_BYTES_MAX} bytes")]
     TooLarge {
         /// The item's size.

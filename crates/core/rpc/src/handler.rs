@@ -1,4 +1,4 @@
-//! How a node answers calls and streams of other nodes.
+//! The interface through which a node handles calls and streams from other nodes.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -9,34 +9,32 @@ use crate::identity::Class;
 use crate::peer::Peers;
 use crate::stream::{StreamReceiver, StreamSender};
 
-/// Who opened the link that a call or stream came by.
+/// The node that opened the link on which a call or stream arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The node that dialled.
     pub node: NodeId,
-    /// The cluster that it says it belongs to, 0 for none. The handler decides what that allows.
+    /// The cluster ID that the caller claims, or 0 for none. The handler must check it.
     pub cluster: u64,
     /// The link's class.
     pub class: Class,
 }
 
-/// Answers calls and streams. Called by [`crate::PeerServer`] in the order in which frames arrive
-/// on a link.
+/// Handles calls and streams. [`crate::PeerServer`] invokes it in the order in which frames arrive on a link.
 pub trait PeerHandler: Send + Sync + 'static {
-    /// The node's own connections, by which the server verifies callers and relays for them. Without them, every caller is
-    /// accepted.
+    /// The node's outgoing connections, which the server uses to verify callers and to relay for them. With `None`,
+    /// every caller is accepted.
     fn peers(&self) -> Option<Peers> {
         None
     }
 
-    /// Answers one call. The future is polled once where the frame was read, and calls of one link
-    /// are polled in the order of their arrival; so what it does before its first wait happens in
-    /// order, and an answer that is ready then costs no task. It must therefore not block.
-    /// The future is dropped at any `await` when the caller gives up or the link breaks: work that
-    /// must be completed belongs in a task of its own.
+    /// Handles one call. The future is first polled on the link's reader task, in order of arrival. Work before its
+    /// first `await` therefore happens in order, and an immediate response needs no task. The future must not block. It
+    /// can be dropped at any `await` if the caller cancels or the link breaks, so spawn any work that must run to
+    /// completion.
     ///
-    /// The body is a slice of the buffer that it was received in, up to
-    /// [`crate::limits::MESSAGE_BYTES_MAX`]. Copy what is small and kept for long.
+    /// The body is a slice of the receive buffer, which can be up to [`crate::limits::MESSAGE_BYTES_MAX`]. Copy small
+    /// values that are retained for long.
     fn call(
         &self,
         from: Caller,
@@ -45,8 +43,8 @@ pub trait PeerHandler: Send + Sync + 'static {
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, RemoteError>>;
 
-    /// Serves one stream, in a task of its own that is not ended when the link breaks: `inbound`
-    /// ends and `outbound` is closed then.
+    /// Serves one stream in a separate task. The task is not aborted when the link breaks; instead, `inbound` ends and
+    /// `outbound` is closed.
     fn stream(
         &self,
         from: Caller,

@@ -11,7 +11,7 @@ use crate::roster::Remote;
 
 const GREETING_KEY: &str = "levada-greeting-bin";
 
-/// The greeting in a request, a response or an error. Older versions send none.
+/// Reads the greeting from the metadata of a request, response or error. Older versions send none.
 pub(crate) fn read(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
     let decode = |value: &MetadataValue<_>| {
         let greeting = value.to_bytes().ok().and_then(|b| Greeting::decode(b).ok());
@@ -75,7 +75,7 @@ pub(crate) fn admit(
     Ok((remote, response))
 }
 
-/// A verdict, for the log of the node that it concerns.
+/// Describes a verdict, for the log of the node that it applies to.
 fn explain(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Accepted => "the peer accepted this node",

@@ -1,16 +1,16 @@
-//! Who speaks on a link, and which of the three links between two nodes it is.
+//! The identity of a link's caller, and the traffic classes of the three links between two nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use levada_types::ids::NodeId;
 
-/// The link that a call or a stream travels on. Classes don't wait for each other.
+/// The traffic class of a call or stream. Each class has its own link, so classes do not block each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Class {
-    /// Raft's own messages: small, urgent. Pings travel here too.
+    /// Raft messages and pings: small and latency-sensitive.
     Raft,
-    /// Requests of clients that another node must answer.
+    /// Client requests that are forwarded to another node.
     Request,
     /// Snapshots and everything else that is large and not urgent.
     Bulk,
@@ -20,7 +20,7 @@ impl Class {
     /// Every class, in the order of [`Class::index`].
     pub const ALL: [Self; 3] = [Self::Raft, Self::Request, Self::Bulk];
 
-    /// The class's place in [`Class::ALL`].
+    /// The index of the class in [`Class::ALL`].
     pub const fn index(self) -> usize {
         match self {
             Self::Raft => 0,
@@ -43,12 +43,12 @@ impl Class {
     }
 }
 
-/// What a node says of itself when it opens a link.
+/// How a node identifies itself when it opens a link.
 #[derive(Clone, Debug)]
 pub struct Identity {
     /// This node.
     pub node: NodeId,
-    /// The cluster that this node belongs to, 0 while it belongs to none. Read at each dial, so a
-    /// node may learn it later; links that are open already keep what they said.
+    /// This node's cluster ID, or 0 until it has joined one. Read on each dial, so it can be set later. Links that are
+    /// already open retain the old value.
     pub cluster: Arc<AtomicU64>,
 }

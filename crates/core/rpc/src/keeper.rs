@@ -1,4 +1,4 @@
-//! Keeps the connection to one peer up, directly or through a relay. There is one task for each peer.
+//! Maintains the connection to one peer, directly or through a relay. Each peer has its own task.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::peer::{PeerOptions, WeakPeers};
 use crate::proto::Verdict;
 use crate::relay::Tunnel;
 
-/// The task of one peer.
+/// The task that connects and reconnects to one peer.
 pub(crate) struct Keeper {
     pub(crate) status: Arc<Status>,
     pub(crate) options: PeerOptions,
@@ -29,7 +29,7 @@ pub(crate) struct Keeper {
 }
 
 impl Drop for Keeper {
-    /// No caller may wait for a dial any more.
+    /// Wakes the callers that are waiting for a dial.
     fn drop(&mut self) {
         self.status.set_current(None);
         self.status.publish(PeerState::Unreachable);
@@ -41,8 +41,8 @@ impl Keeper {
     pub(crate) async fn run(self) {
         let (mut backoff, mut direct_retry) = (Duration::ZERO, DIRECT_RETRY_MIN);
         for attempt in 0.. {
-            // After a stable connection broke it is dialled at once: a port that refuses shows that the
-            // process is gone.
+            // Redial immediately after a stable connection breaks, because "connection refused" proves that the process
+            // has exited.
             if !backoff.is_zero() {
                 sleep(BACKOFF_MIN).await;
                 // Either result starts the next dial.
@@ -84,7 +84,7 @@ impl Keeper {
             opened = relayed => return Some(opened),
         };
         let (state, has_responded) = match &error {
-            // Usual after a start, until the peer has dialled back.
+            // Normal after startup, until the peer has dialled back.
             DialError::Rejected(Verdict::Unconfirmed, _) if !is_overdue => return None,
             DialError::Rejected(..) | DialError::Reverted(..) => (PeerState::Unreachable, true),
             DialError::Refused => (PeerState::Refused, false),
@@ -107,7 +107,7 @@ impl Keeper {
         relayed?.ok()
     }
 
-    /// Connects directly. A peer that takes the connection and then says nothing is silent.
+    /// Connects directly. A peer that accepts the connection but sends nothing is reported as silent.
     async fn dial(&self) -> Result<Opened, DialError> {
         let opening = self.open(self.connect_directly().await?);
         tokio::pin!(opening);
@@ -163,7 +163,7 @@ impl Keeper {
         )
     }
 
-    /// Tries the relays in turn until one succeeds.
+    /// Tries the relays round-robin until one succeeds.
     async fn retry_relays(&self, mut attempt: usize) -> Opened {
         loop {
             if let Some(Ok(opened)) = self.dial_relay(attempt).await {
@@ -210,7 +210,7 @@ impl Keeper {
         }
     }
 
-    /// Uses the connection, and those that replace it, until one breaks. Returns why.
+    /// Uses the connection, and any that replace it, until one breaks. Returns the reason.
     async fn stay_connected(&self, mut opened: Opened, direct_retry: &mut Duration) -> String {
         let (peer, options) = (&self.status.address, &self.options);
         let mut draining = JoinSet::new();

@@ -1,15 +1,14 @@
-//! The peer protocol: calls and streams between the nodes of a cluster, over one tonic connection
-//! per peer. It carries opaque bytes and must know neither Raft nor the engine nor AWS.
+//! RPC between the nodes of a cluster: calls and streams over one tonic connection per peer. It carries opaque bytes,
+//! and must not depend on Raft, the engine or AWS.
 //!
-//! `replica` sends Raft's messages through it, `router` and the crates above it everything else that nodes ask each
-//! other. A [`Peers`] pool dials other nodes and keeps each connection up; a [`PeerServer`] accepts their connections.
-//! On each connection run three links, one per [`Class`], so that no heartbeat waits behind bulk data. Small frames
-//! that are queued while the connection is busy are sent as one HTTP/2 message. A [`Roster`] decides which processes
-//! are accepted as members. If the direct path to a member fails, the connection is relayed by another member.
+//! `replica` uses it for Raft messages; `router` and the crates above it use it for all other requests between nodes. A
+//! [`Peers`] pool dials other nodes and maintains the connections, and a [`PeerServer`] accepts theirs. Each connection
+//! carries three links (gRPC streams), one per [`Class`], so that heartbeats never wait behind bulk data. Small frames
+//! that queue up while the connection is busy are sent as one HTTP/2 message. A [`Roster`] decides which processes are
+//! accepted as members. If the direct path to a member fails, another member relays the connection.
 //!
-//! Invariants: every queue is bounded in frames and in bytes (`limits`); a link that breaks ends
-//! every call and stream on it at once; a reader of frames never waits for the consumer of a
-//! stream, so no stream can hold up another.
+//! Invariants: every queue is bounded in frames and in bytes (`limits`); a broken link immediately fails all its calls
+//! and streams; the frame reader never waits for a stream's consumer, so one stream cannot block another.
 
 mod connections;
 mod dial;

@@ -1,7 +1,7 @@
-//! One link as either side sees it: the outgoing queue, the calls that wait for an answer, and the
-//! open streams. `dial` and `serve` feed it the frames that arrive.
+//! The state of one link, on either side: the outgoing queue, the calls in flight, and the open streams. `dial` and
+//! `serve` pass it the frames that arrive.
 //!
-//! Nothing here waits while a lock is held, and no frame that a peer may send makes it panic.
+//! No lock is held across a wait, and no frame from a peer can cause a panic.
 
 use std::collections::HashMap;
 use std::collections::HashSet;
@@ -45,8 +45,8 @@ struct Streams {
 /// The open directions of a stream. The entry is removed when both are closed.
 #[derive(Debug)]
 struct OpenStream {
-    /// To this side's receiver, until the peer closes or the receiver is dropped. Its capacity is
-    /// the window's units, of which each item takes at least one.
+    /// The channel to the local receiver, until the peer closes the stream or the receiver is dropped. Its capacity
+    /// equals the window, because each item takes at least one unit.
     inbound: Option<mpsc::Sender<Bytes>>,
     /// The peer's window, until the peer stops or this side's sender is dropped.
     credit: Option<Arc<Semaphore>>,
@@ -57,7 +57,7 @@ struct OpenStream {
 pub(crate) enum NoStream {
     TooMany,
     Ended,
-    /// The peer uses the number of an open stream again.
+    /// The peer has reused the number of an open stream.
     Taken,
 }
 
@@ -81,8 +81,9 @@ impl Link {
         self.next_call.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Expects an answer to `call`. Dropping the guard before it has come cancels the call at the peer.
-    pub(crate) fn expect(
+    /// Registers `call` as awaiting a response. Dropping the guard before the response arrives cancels the call on the
+    /// peer.
+    pub(crate) fn register_call(
         &self,
         call: u64,
     ) -> Result<(oneshot::Receiver<Answer>, Waiting<'_>), CallError> {
@@ -106,13 +107,13 @@ impl Link {
     fn answer(&self, call: u64, answer: Answer) {
         let waiting = lock(&self.calls).waiting.remove(&call);
         if let Some(waiting) = waiting {
-            // The caller may have given up at this moment.
+            // The caller may have just timed out.
             let _ = waiting.send(answer);
         }
     }
 
-    /// Takes a frame that both sides treat alike. A frame of an unknown call or stream was under way
-    /// when that was cancelled or ended, and is dropped.
+    /// Handles the frame kinds that are the same on both sides. A frame for an unknown call or stream was in flight
+    /// when that call or stream ended, and is dropped.
     pub(crate) fn take(self: &Arc<Self>, kind: FrameKind, frame: Frame) {
         match kind {
             FrameKind::Reply => self.answer(frame.call, Ok(frame.body)),
@@ -169,7 +170,7 @@ impl Link {
         }
     }
 
-    /// Makes this side's halves of the stream `call`.
+    /// Creates the local sender and receiver of the stream `call`.
     pub(crate) fn open_stream(
         self: &Arc<Self>,
         call: u64,
@@ -198,7 +199,7 @@ impl Link {
         ))
     }
 
-    /// This side's sender was dropped.
+    /// Called when the local sender is dropped.
     pub(crate) fn close_stream(&self, call: u64) {
         let mut open_still = false;
         self.update(call, |open| open_still = open.credit.take().is_some());
@@ -207,7 +208,7 @@ impl Link {
         }
     }
 
-    /// This side's receiver was dropped.
+    /// Called when the local receiver is dropped.
     pub(crate) fn stop_stream(&self, call: u64) {
         let mut open_still = false;
         self.update(call, |open| open_still = open.inbound.take().is_some());
@@ -216,7 +217,7 @@ impl Link {
         }
     }
 
-    /// Ends every call and stream at once. May be called more than once.
+    /// Immediately fails every call and ends every stream. Idempotent.
     pub(crate) fn end(&self) {
         let unsent: HashSet<u64> = (self.outbox.end().into_iter())
             .filter(|frame| frame.kind == i32::from(FrameKind::Call))
@@ -234,14 +235,14 @@ impl Link {
         self.end_streams();
     }
 
-    /// Ends every stream at once.
+    /// Immediately ends every stream.
     pub(crate) fn end_streams(&self) {
         let open = {
             let mut streams = lock(&self.streams);
             streams.ended = true;
             std::mem::take(&mut streams.open)
         };
-        // Senders first: when a receiver ends, the other half has ended too.
+        // Close the senders first, so that a receiver that sees the end also finds its sender closed.
         for credit in open.values().filter_map(|open| open.credit.as_ref()) {
             credit.close();
         }
@@ -266,7 +267,7 @@ impl futures::Stream for Outgoing {
     }
 }
 
-/// A call whose caller waits for the answer. Dropping it cancels the call unless it was answered.
+/// Guards a call in flight. Dropping it cancels the call, unless the call has completed.
 #[derive(Debug)]
 pub(crate) struct Waiting<'a> {
     link: &'a Link,
@@ -275,7 +276,7 @@ pub(crate) struct Waiting<'a> {
 }
 
 impl Waiting<'_> {
-    /// The answer has come: there is nothing to cancel.
+    /// Disarms the guard after the response has arrived.
     pub(crate) fn answered(mut self) {
         self.answered = true;
     }
@@ -321,42 +322,42 @@ mod tests {
     use crate::error::Closed;
 
     fn send(link: &Link, call: u64) {
-        let room = link.outbox.try_room(0).expect("room");
+        let room = link.outbox.try_room(0).expect("capacity");
         let frame = frame(call, FrameKind::Call);
         link.outbox.push(room, frame).expect("open");
     }
 
     #[tokio::test]
-    async fn a_call_that_never_left_is_told_so() {
+    async fn broken_link_reports_whether_each_call_was_sent() {
         let link = Link::new();
         let source = Source(Arc::clone(&link));
-        let (left, _left) = link.expect(1).expect("expected");
+        let (left, _left) = link.register_call(1).expect("registered");
         send(&link, 1);
         let frames = std::future::poll_fn(|cx| source.poll_frames(cx)).await;
         assert_eq!(frames.expect("frames").frames.len(), 1);
-        let (stayed, _stayed) = link.expect(2).expect("expected");
+        let (stayed, _stayed) = link.register_call(2).expect("registered");
         send(&link, 2);
-        // As the connection does when it breaks.
+        // The connection drops the source when it breaks.
         drop(source);
         link.end();
         let unreachable = |sent| Ok(Err(CallError::Unreachable { sent }));
         assert_eq!(left.await, unreachable(true));
         assert_eq!(stayed.await, unreachable(false));
-        let late = link.expect(3).expect_err("ended");
+        let late = link.register_call(3).expect_err("ended");
         assert_eq!(late, CallError::Unreachable { sent: false });
     }
 
     #[tokio::test]
-    async fn a_call_that_nobody_waits_for_is_cancelled_once() {
+    async fn only_abandoned_call_sends_a_cancel_frame() {
         let link = Link::new();
         let source = Source(Arc::clone(&link));
-        let (answer, waiting) = link.expect(1).expect("expected");
+        let (answer, waiting) = link.register_call(1).expect("registered");
         link.take(FrameKind::Reply, frame(1, FrameKind::Reply));
         assert_eq!(answer.await, Ok(Ok(Bytes::new())));
         waiting.answered();
-        let (_answer, waiting) = link.expect(2).expect("expected");
+        let (_answer, waiting) = link.register_call(2).expect("registered");
         drop(waiting);
-        // A later answer is dropped.
+        // A late response is dropped.
         link.take(FrameKind::Reply, frame(2, FrameKind::Reply));
         let frames = std::future::poll_fn(|cx| source.poll_frames(cx)).await;
         let frames = frames.expect("frames").frames;
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_window_is_neither_exceeded_nor_inflated() {
+    async fn stream_window_is_enforced_and_excess_credit_is_ignored() {
         let link = Link::new();
         let source = Source(Arc::clone(&link));
         let (sender, mut receiver) = link.open_stream(5).expect("opened");
@@ -387,7 +388,7 @@ mod tests {
         for _ in 0..STREAM_WINDOW_UNITS {
             assert_eq!(receiver.next().await, Some(Bytes::new()));
         }
-        assert_eq!(receiver.next().await, None, "ended by the item too many");
+        assert_eq!(receiver.next().await, None, "closed by the excess item");
         let frames = std::future::poll_fn(|cx| source.poll_frames(cx)).await;
         let frames = frames.expect("frames").frames;
         assert!(frames.contains(&frame(5, FrameKind::StreamStop)));
@@ -398,7 +399,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn streams_are_bounded_and_numbers_are_not_shared() {
+    async fn open_stream_fails_at_limit_on_duplicate_number_and_after_close() {
         let link = Link::new();
         let streams: Vec<_> = (0..STREAMS_MAX as u64)
             .map(|call| link.open_stream(call).expect("opened"))

@@ -1,4 +1,4 @@
-//! An open connection to a peer: reads what arrives, pings, and publishes whether the peer is silent.
+//! An established connection to a peer: reads incoming frames, sends pings, and publishes whether the peer is silent.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -15,19 +15,19 @@ use crate::link::{Link, frame};
 use crate::proto::{FrameKind, Frames, Verdict};
 use crate::roster::{Remote, Roster};
 
-/// What is known of a peer from its connection alone.
+/// The state of a peer, judged by its connection alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerState {
-    /// Being dialled for the first time, or redialled at once after a break.
+    /// The first dial, or the immediate redial after a disconnect, is in progress.
     Connecting,
     /// All links are open and the peer is not known to be silent.
     Up,
-    /// The peer's port refuses: its process is gone. Dialled again and again.
+    /// Dialling returns "connection refused", so the peer's process is not running. Dialling continues.
     Refused,
-    /// The links are open but no frame came for [`PeerOptions::silence`] though a ping is out: the
-    /// process is stopped, its machine has no time for it, or the network drops what it sends.
+    /// The links are open, but no frame has arrived for [`PeerOptions::silence`] despite a ping. The process is paused
+    /// or starved of CPU, or the network is dropping its packets.
     Silent,
-    /// Dialling failed in another way: no route, no answer in time, no peer behind the port.
+    /// Dialling failed for another reason: no route, a timeout, or a server that is not a peer.
     Unreachable,
 }
 
@@ -40,13 +40,13 @@ pub(crate) struct Current {
     pub(crate) relayed_since: Option<Instant>,
 }
 
-/// What the keeper of a peer publishes to its callers.
+/// The state that a peer's connection manager publishes to callers.
 #[derive(Debug)]
 pub(crate) struct Status {
     pub(crate) address: String,
     pub(crate) roster: Arc<Roster>,
     pub(crate) state: watch::Sender<PeerState>,
-    /// Whether a dial has ended, well or not. Until then callers wait for it.
+    /// Whether the first dial has finished, successfully or not. Until then, callers wait for it.
     pub(crate) dialled: AtomicBool,
     /// The run that the last dial found and rejected.
     pub(crate) rejection: watch::Sender<Option<(Remote, Verdict)>>,
@@ -96,7 +96,7 @@ impl Status {
 struct Heard {
     since: Instant,
     at_us: AtomicU64,
-    /// Whether the peer is published as silent, so that the next frame must take that back.
+    /// Whether the peer is published as silent, in which case the next frame must publish it as up.
     silent: AtomicBool,
 }
 
@@ -119,7 +119,7 @@ impl Heard {
     }
 }
 
-/// A connection that is up. Dropping it ends its links.
+/// An established connection. Dropping it closes its links.
 pub(crate) struct Live {
     status: Arc<Status>,
     links: [Arc<Link>; 3],
@@ -161,18 +161,18 @@ impl Live {
     /// Pings while nothing arrives. Returns when the peer was silent for too long.
     pub(crate) async fn watch(&self, ping_interval: Duration, silence: Duration) {
         let mut pinged: Option<Instant> = None;
-        // Silence before this instant doesn't count, because this process itself was stopped then.
+        // Silence before this instant does not count, because this process was itself paused.
         let mut counted_from = self.heard.last();
         loop {
             let heard = self.heard.last().max(counted_from);
-            // A ping is unanswered only as long as nothing arrived after it.
+            // A ping is outstanding only until any frame arrives after it.
             pinged = pinged.filter(|&ping| ping > heard);
             let silent = self.heard.silent.load(Ordering::Relaxed);
             let started = Instant::now();
             let due = match pinged {
                 None => heard + ping_interval,
                 Some(_) if !silent => heard + silence,
-                // Checks often whether something arrived, so that a second silence isn't missed.
+                // Polls for new frames, so that a second period of silence is not missed.
                 Some(_) => started + ping_interval,
             };
             let due = due.max(started);
@@ -223,7 +223,7 @@ fn end_silence(status: &Status, heard: &Heard) {
     }
 }
 
-/// Reads one link until it ends. Returns why.
+/// Reads one link until it ends. Returns the reason.
 async fn read(
     status: Arc<Status>,
     heard: Arc<Heard>,

@@ -1,9 +1,9 @@
 //! The outgoing frames of one link: a queue bounded in frames and bytes, and the source from which
 //! the connection takes the next HTTP/2 message.
 //!
-//! Frames are sent in the order of [`Outbox::push`]. Room is taken before a frame is pushed and given
-//! back when it is sent. Frames whose number is bounded by the calls and streams that they belong to
-//! (cancellations, credits, ends of streams) are pushed without room.
+//! Frames are sent in the order of [`Outbox::push`]. Capacity is reserved before a frame is pushed, and released when
+//! it is sent. Control frames (cancellations, credits, stream ends) need no reservation, because the number of calls
+//! and streams already bounds them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,21 +20,21 @@ use crate::proto::{Frame, Frames};
 #[derive(Debug)]
 pub(crate) struct Ended;
 
-/// Why a frame can't be queued at the moment: the queue is full, or the link has ended.
+/// Why capacity cannot be reserved: the queue is full, or the link has ended.
 #[derive(Debug)]
 pub(crate) enum NoRoom {
     Full,
     Ended,
 }
 
-/// Room for one frame, given back unless the frame is pushed.
+/// Queue capacity reserved for one frame. It is released on drop, unless the frame is pushed.
 #[derive(Debug)]
 pub(crate) struct Room<'a>(SemaphorePermit<'a>);
 
 #[derive(Debug, PartialEq, Eq)]
 enum State {
     Open,
-    /// Queued frames are still sent, and none is added.
+    /// Queued frames are still sent, but new ones are rejected.
     Finishing,
     Ended,
 }
@@ -70,7 +70,7 @@ impl Outbox {
         }
     }
 
-    /// Waits, in the order of arrival, for room for a body of `bytes`.
+    /// Reserves capacity for a body of `bytes`. Waiters are served in FIFO order.
     pub(crate) async fn room(&self, bytes: usize) -> Result<Room<'_>, Ended> {
         match self.room.acquire_many(units(bytes)).await {
             Ok(permit) => Ok(Room(permit)),
@@ -88,7 +88,7 @@ impl Outbox {
             })
     }
 
-    /// Queues a frame in the room that was taken for it.
+    /// Queues a frame, using its reservation.
     pub(crate) fn push(&self, room: Room<'_>, frame: Frame) -> Result<(), Ended> {
         let units = room.0.num_permits();
         self.add(Queued { frame, units })?;
@@ -96,7 +96,7 @@ impl Outbox {
         Ok(())
     }
 
-    /// Queues a frame without room.
+    /// Queues a control frame without a reservation.
     pub(crate) fn push_small(&self, frame: Frame) -> Result<(), Ended> {
         self.add(Queued { frame, units: 0 })
     }
@@ -112,8 +112,8 @@ impl Outbox {
         } else {
             queue.frames.push_back(queued);
         }
-        // The source left its waker if it found the queue empty. The first push wakes it; frames that are pushed until
-        // it runs are gathered with the first.
+        // The source registers its waker when it finds the queue empty. The first push wakes it, and frames pushed
+        // before it runs join the same batch.
         let waker = queue.waker.take();
         drop(queue);
         if let Some(waker) = waker {
@@ -122,12 +122,12 @@ impl Outbox {
         Ok(())
     }
 
-    /// Takes no more frames. Those that are queued are still sent.
+    /// Stops accepting frames. Queued frames are still sent.
     pub(crate) fn finish(&self) {
         self.close(State::Finishing);
     }
 
-    /// Ends the queue at once. Returns the frames that were not sent.
+    /// Closes the queue immediately. Returns the frames that were not sent.
     pub(crate) fn end(&self) -> Vec<Frame> {
         self.close(State::Ended);
         let unsent = std::mem::take(&mut self.lock().frames);
@@ -190,8 +190,7 @@ fn units(bytes: usize) -> u32 {
     u32::try_from(1 + bytes / OUTBOX_UNIT_BYTES).unwrap_or(u32::MAX)
 }
 
-/// The source of a link's outgoing HTTP/2 messages. When the connection drops it, the queue takes
-/// no more.
+/// The source of a link's outgoing HTTP/2 messages. Dropping it closes the queue.
 #[derive(Debug)]
 pub(crate) struct Source<T: AsRef<Outbox>>(pub(crate) Arc<T>);
 
@@ -231,7 +230,7 @@ mod tests {
     }
 
     fn add(outbox: &Outbox, call: u64, bytes: usize) {
-        let room = outbox.try_room(bytes).expect("room");
+        let room = outbox.try_room(bytes).expect("capacity");
         outbox.push(room, sized(call, bytes)).expect("open");
     }
 
@@ -241,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gathers_in_order_up_to_the_bounds() {
+    async fn frames_are_batched_in_order_up_to_the_limits() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         for call in 0..GATHER_FRAMES_MAX as u64 + 2 {
@@ -260,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn is_bounded_in_frames_and_bytes_and_gives_room_back() {
+    async fn capacity_is_bounded_and_released_after_sending() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         for round in 0..3 {
@@ -277,13 +276,13 @@ mod tests {
             }
             assert_eq!(outbox.room.available_permits(), OUTBOX_UNITS);
         }
-        // Room that is not used is given back.
+        // An unused reservation is released.
         drop(outbox.try_room(9));
         assert_eq!(outbox.room.available_permits(), OUTBOX_UNITS);
     }
 
     #[tokio::test]
-    async fn a_flood_of_frames_without_room_ends_the_link() {
+    async fn too_many_control_frames_close_the_link() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         for call in 0..OUTBOX_FRAMES_MAX as u64 + 1 {
@@ -297,7 +296,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_queued_leaves_when_it_finishes_and_stays_when_it_ends() {
+    async fn finish_sends_queued_frames_and_end_returns_them() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         add(&outbox, 1, 1);

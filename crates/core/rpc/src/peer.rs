@@ -24,7 +24,7 @@ use crate::roster::{Remote, Roster};
 use crate::stream::{StreamReceiver, StreamSender};
 use crate::transport::Transport;
 
-/// How a [`Peers`] pool behaves.
+/// Options of a [`Peers`] pool.
 #[derive(Clone, Debug)]
 pub struct PeerOptions {
     /// How long one attempt to connect and to open the links may take.
@@ -64,7 +64,7 @@ struct Pool {
     peers: Mutex<HashMap<String, Peer>>,
 }
 
-/// A reference from a peer to its pool.
+/// A weak reference from a peer to its pool.
 #[derive(Clone, Debug)]
 pub(crate) struct WeakPeers(Weak<Pool>);
 
@@ -75,12 +75,12 @@ impl WeakPeers {
 }
 
 impl Peers {
-    /// A pool whose links name `me` as the caller, and that verifies no timelines. Nothing is dialled yet.
+    /// Creates a pool that identifies itself as `me` and verifies no timelines. Nothing is dialled yet.
     pub fn new(me: Identity, options: PeerOptions) -> Self {
         Self::with_roster(Roster::unchecked(me), options)
     }
 
-    /// The pool of a member.
+    /// Creates the pool of a cluster member, which verifies peers against `roster`.
     pub fn with_roster(roster: Roster, options: PeerOptions) -> Self {
         let pool = Pool {
             roster: Arc::new(roster),
@@ -94,8 +94,8 @@ impl Peers {
         }
     }
 
-    /// The peer at `address` (`host:port`), made on first use and kept until [`Peers::forget`].
-    /// It is dialled when it is first asked for something. That must happen within a tokio runtime.
+    /// Returns the peer at `address` (`host:port`). It is created on demand and cached until [`Peers::remove`]. It is
+    /// dialled on first use, which must happen within a Tokio runtime.
     pub fn get(&self, address: &str) -> Peer {
         let mut peers = self.lock();
         if let Some(peer) = peers.get(address) {
@@ -114,8 +114,8 @@ impl Peers {
         peer
     }
 
-    /// Ends the connection to `address`. Its calls and streams end as if the link broke, and
-    /// whoever still holds the peer finds it unreachable.
+    /// Closes the connection to `address`. Its calls and streams fail as if the link had broken, and remaining handles
+    /// report the peer as unreachable.
     pub fn forget(&self, address: &str) {
         let peer = self.lock().remove(address);
         if let Some(keeper) = peer.as_ref().and_then(|peer| peer.kept.keeper.get()) {
@@ -184,7 +184,7 @@ impl Peers {
     }
 }
 
-/// One peer. Clones share its connection, which ends when the pool and all clones are gone.
+/// A handle to one peer. Clones share the connection, which closes when the pool and all clones are dropped.
 #[derive(Clone)]
 pub struct Peer {
     kept: Arc<Kept>,
@@ -213,7 +213,7 @@ impl Peer {
         &self.kept.status.address
     }
 
-    /// For how long the connection has gone through another member, if it does.
+    /// How long the connection has been relayed through another member, or `None` if it is not relayed.
     pub fn relayed_for(&self) -> Option<Duration> {
         let since = self.kept.status.current(|current| current.relayed_since);
         since.flatten().map(|since| since.elapsed())
@@ -224,7 +224,8 @@ impl Peer {
         self.rejection().is_some()
     }
 
-    /// Whether it has also made progress from that state, so that a majority must decide whose data is retained.
+    /// Whether the peer has lost writes and has made progress since, so that a majority must decide whose data is
+    /// retained.
     pub fn has_diverged(&self) -> bool {
         matches!(self.rejection(), Some((_, Verdict::Diverged)))
     }
@@ -246,15 +247,16 @@ impl Peer {
         self.kept.redial.notify_one();
     }
 
-    /// Sends one call and waits for its answer. Dropping the future tells the peer that nobody
-    /// waits any more. The answer is a slice of the buffer that it was received in: copy what is
-    /// small and kept for long.
+    /// Sends one call and waits for the response. Dropping the future cancels the call on the peer. The response is a
+    /// slice of the receive buffer, so copy small values that are retained for long.
     ///
     /// # Errors
-    /// At once [`CallError::Unreachable`] while the peer is down (only the very first dial is
-    /// waited for) and when the link breaks; [`CallError::Overloaded`] at once for
-    /// [`Class::Request`] when the link's queue is full, while the other classes wait for room;
-    /// [`CallError::TimedOut`] when the call left and no answer came; what the peer answered.
+    /// - [`CallError::Unreachable`] immediately if the peer is down (only the first dial is awaited), or when the link
+    ///   breaks.
+    /// - [`CallError::Overloaded`] immediately for [`Class::Request`] if the link's queue is full. The other classes
+    ///   wait for capacity.
+    /// - [`CallError::TimedOut`] if the call was queued but no response arrived in time.
+    /// - [`CallError::Remote`] if the peer returned an error.
     #[boxed]
     pub async fn call(
         &self,
@@ -272,7 +274,7 @@ impl Peer {
         let link = self.link(class, deadline).await?;
         let room = room(&link, class, bytes, deadline).await?;
         let call = link.next_call();
-        let (answer, waiting) = link.expect(call)?;
+        let (answer, waiting) = link.register_call(call)?;
         let frame = Frame {
             method,
             partition,
@@ -285,15 +287,15 @@ impl Peer {
         match timeout_at(deadline, answer).await {
             Ok(answer) => {
                 waiting.answered();
-                // Never an error: a link answers every waiting call before it drops the senders.
+                // Cannot fail: a link completes every pending call before it drops the senders.
                 answer.unwrap_or(Err(CallError::Unreachable { sent: true }))
             }
             Err(_elapsed) => Err(CallError::TimedOut),
         }
     }
 
-    /// Opens a stream in both directions. Items are delivered in order; dropping a half closes its
-    /// direction. Returns before the peer has seen it: a peer that doesn't take it ends it.
+    /// Opens a bidirectional stream. Items are delivered in order, and dropping a half closes its direction. Returns
+    /// without waiting for the peer, which closes the stream if it rejects it.
     ///
     /// # Errors
     /// [`CallError::Unreachable`] and [`CallError::Overloaded`] as for [`Peer::call`].
@@ -323,8 +325,7 @@ impl Peer {
         }
     }
 
-    /// What is known of the peer, published the moment that it changes. Dials the peer if nothing
-    /// was asked of it before.
+    /// Subscribes to the peer's state. Starts dialling the peer if it has not been used yet.
     pub fn state(&self) -> watch::Receiver<PeerState> {
         self.keep();
         self.kept.status.state.subscribe()
@@ -342,7 +343,7 @@ impl Peer {
         });
     }
 
-    /// The link of a class. Waits for the first dial only.
+    /// Returns the link of a class. Waits only for the first dial.
     async fn link(&self, class: Class, deadline: Instant) -> Result<Arc<Link>, CallError> {
         let status = &self.kept.status;
         let link = || status.current(|current| Arc::clone(&current.links[class.index()]));
@@ -353,7 +354,7 @@ impl Peer {
         if !status.dialled.load(Ordering::Acquire) {
             let mut state = status.state.subscribe();
             let dialled = state.wait_for(|state| *state != PeerState::Connecting);
-            // After a timeout too, whether there is a link decides.
+            // The result is ignored: only whether a link exists afterwards matters.
             let _ = timeout_at(deadline, dialled).await;
         }
         link().ok_or(CallError::Unreachable { sent: false })
@@ -369,7 +370,7 @@ impl fmt::Debug for Peer {
     }
 }
 
-/// Room on a link for a body of `bytes`. Requests are turned away rather than made to wait.
+/// Reserves queue capacity for a body of `bytes`. Calls of [`Class::Request`] are rejected instead of waiting.
 async fn room(
     link: &Link,
     class: Class,

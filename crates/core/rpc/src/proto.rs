@@ -1,4 +1,4 @@
-//! What `proto/levada/v1/peer.proto` compiles to. Nothing outside of this crate sees it.
+//! The code generated from `proto/levada/v1/peer.proto`. It is private to this crate.
 
 #![allow(missing_docs, unreachable_pub, clippy::all)]
 

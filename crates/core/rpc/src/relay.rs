@@ -17,10 +17,10 @@ use crate::peer::{Peer, Peers};
 use crate::stream::{StreamReceiver, StreamSender};
 use crate::transport::{ByteStream, Connection, Incoming, Transport};
 
-/// The method of a tunnel's stream. Older versions close it.
+/// The RPC method of a tunnel's stream. Older versions close such a stream.
 pub(crate) const METHOD: u32 = 0xffff_ff00;
 
-/// Connects through a member.
+/// A transport that connects through another member.
 #[derive(Debug)]
 pub(crate) struct Tunnel(pub(crate) Peer);
 

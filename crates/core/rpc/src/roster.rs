@@ -1,8 +1,8 @@
 //! Decides which processes are accepted as members, and whether this process still is one (ADR 83).
 //!
-//! A run of a member is accepted only after this node has reached it at the member's address, and only if its timeline
-//! contains every write that the member has reported. A node that learns that its own data is invalid is fenced: it
-//! processes no further message.
+//! A *run* is one execution of a member's process. It is accepted only after this node has reached it at the member's
+//! address, and only if its timeline contains every write that the member has reported. A node that learns that its own
+//! data is invalid is fenced: it processes no further messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,7 +35,7 @@ pub enum Fence {
     Overwritten(PartitionId),
 }
 
-/// The other end of a connection.
+/// Identifies the node and the run at the other end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Remote {
     pub(crate) node: NodeId,
@@ -185,7 +185,7 @@ impl Roster {
         }
     }
 
-    /// Ends this node's part in the cluster. Only the first reason is retained.
+    /// Fences this node, so that it stops participating in the cluster. Only the first reason is retained.
     pub fn fence(&self, reason: Fence) {
         self.fence.send_if_modified(|fence| {
             let is_first = fence.is_none();
@@ -242,7 +242,7 @@ impl Roster {
         known.map(|(node, known)| (*node, known.writes)).collect()
     }
 
-    /// Judges the process that responded at `address`. `floors` were taken before the request.
+    /// Checks the process that responded at `address`. `floors` must have been read before the request was sent.
     pub(crate) fn judge_server(
         &self,
         address: &str,
@@ -272,12 +272,14 @@ impl Roster {
         verdict
     }
 
-    /// Judges a caller, which may be anywhere on the network. `is_connected` means that its run responds at its address.
+    /// Checks a caller, which may be anywhere on the network. `is_connected` means that its run responds at its
+    /// address.
     pub(crate) fn judge_caller(&self, greeting: &Greeting, is_connected: bool) -> Verdict {
         let state = self.lock();
         let Remote { node, run } = greeting.sender();
         let writes = greeting.timeline.as_ref().map_or(0, |now| now.writes);
-        // A lower count is either overtaken or reverted, which only a response to this node's own dial can tell.
+        // A lower count means either a delayed greeting or lost writes. Only a response to this node's own dial can
+        // distinguish them.
         let is_current = |known: &Timeline| known.run() == run && known.writes <= writes;
         let is_confirmed = is_connected || state.known.get(&node.0).is_some_and(is_current);
         match state.compare(greeting, 0) {

@@ -1,7 +1,7 @@
-//! One link on the side that was dialled: reads its frames in order, passes calls and streams to the
-//! handler, and sends the answers.
+//! The server side of one link: reads its frames in order, passes calls and streams to the handler, and sends the
+//! responses.
 //!
-//! A call whose answer is ready at once costs neither a task nor an entry in a table.
+//! A call whose response is ready immediately needs neither a task nor a table entry.
 
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
@@ -44,7 +44,7 @@ pub(crate) struct Served {
     streams: Arc<Semaphore>,
 }
 
-/// The tasks of calls that are not answered yet, by call number.
+/// The tasks of calls in progress, by call number.
 #[derive(Default)]
 struct Running(Mutex<HashMap<u64, AbortHandle>>);
 
@@ -162,8 +162,8 @@ impl Served {
         Ok(())
     }
 
-    /// A permit for one more call. At the limit requests are refused at once, while the other classes
-    /// wait and hold up their link.
+    /// Acquires a permit for one more call. At the limit, `Class::Request` calls are rejected immediately; the other
+    /// classes wait, which applies backpressure to their link.
     async fn permit(&self) -> Option<OwnedSemaphorePermit> {
         let permits = Arc::clone(&self.permits);
         if self.from.class == Class::Request {
@@ -173,7 +173,7 @@ impl Served {
         }
     }
 
-    /// Begins a stream. Its task isn't aborted when the link breaks: it sees its halves end.
+    /// Starts serving a stream. Its task is not aborted when the link breaks; it sees both halves close instead.
     async fn open(&self, open: Frame) -> Result<(), Ended> {
         let call = open.call;
         let Ok(permit) = Arc::clone(&self.streams).try_acquire_owned() else {
@@ -205,8 +205,8 @@ impl Served {
         self.send(frame(call, FrameKind::StreamClose)).await
     }
 
-    /// Runs a task that the peer can cancel. The table is locked until the task is in it, so the
-    /// task can't end before.
+    /// Spawns a task that the peer can cancel. The table stays locked until the task is inserted, so the task cannot
+    /// try to remove its entry first.
     fn spawn(&self, call: u64, task: impl Future<Output = ()> + Send + 'static) {
         let mut running = self.running.lock();
         let task = tokio::spawn(task).abort_handle();
@@ -244,7 +244,7 @@ fn flatten(
     })
 }
 
-/// The frame that answers a call. An answer that is too large for a frame becomes an error.
+/// Builds the response frame of a call. An oversized response becomes an error.
 fn answer(call: u64, result: Result<Bytes, RemoteError>) -> Frame {
     let error = match result {
         Ok(body) if body.len() <= BODY_BYTES_MAX => {
@@ -262,7 +262,7 @@ fn answer(call: u64, result: Result<Bytes, RemoteError>) -> Frame {
         ),
         Err(error) => error,
     };
-    // If this cuts a character in two, the caller reads U+FFFD in its place.
+    // If the truncation splits a character, the caller decodes it as U+FFFD.
     let mut message = Bytes::from(error.message);
     message.truncate(ERROR_BYTES_MAX);
     Frame {

@@ -31,7 +31,7 @@ use crate::proto::peer_server::{Peer, PeerServer as PeerService};
 use crate::serve::{Replies, Served};
 use crate::transport::{Incoming, Transport};
 
-/// A bound peer port that does not answer yet.
+/// A peer port that is bound but not yet serving.
 pub struct PeerServer {
     listener: TcpListener,
     local_addr: SocketAddr,
@@ -54,13 +54,13 @@ impl PeerServer {
         })
     }
 
-    /// The address that was bound, with the port that the system chose if none was asked for.
+    /// The bound address, including the port that the system assigned if port 0 was requested.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
-    /// Answers peers until `shutdown` completes. Then it closes the port, sends the answers that are
-    /// ready, and ends the links; calls that the handler has not answered by then are dropped.
+    /// Serves peers until `shutdown` completes. Then closes the port, sends the responses that are ready, and closes
+    /// the links. Calls that are still in progress are dropped.
     pub fn serve(
         self,
         handler: Arc<dyn PeerHandler>,
@@ -79,7 +79,7 @@ impl PeerServer {
     }
 }
 
-/// A peer port on a network other than the system's; see [`Transport`].
+/// A peer port on a custom [`Transport`] instead of plain TCP.
 pub struct TransportServer {
     incoming: Incoming,
 }
@@ -120,7 +120,7 @@ async fn serve<C>(
     let connections = Arc::new(connections);
     let incoming = incoming.and_then(|io| Arc::clone(&connections).admit(io));
     let ending = CancellationToken::new();
-    // Links end with this future, however it ends.
+    // Closes the links when this future completes or is dropped.
     let _guard = ending.clone().drop_guard();
     let service = PeerService::new(Service {
         handler,
@@ -150,8 +150,8 @@ async fn serve<C>(
     }
 }
 
-/// Accepts the next connection. Errors are not returned: they are those of a connection that was closed while
-/// it was accepted, or of a process that has no file descriptor left.
+/// Accepts the next connection. Errors are logged and retried, because they are transient: the connection was closed
+/// during the accept, or the process is out of file descriptors.
 async fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
     loop {
         let error = match listener.accept().await {
@@ -203,7 +203,7 @@ impl Peer for Service {
     }
 }
 
-/// Reads the metadata of a link's request.
+/// Reads the caller's identity from the metadata of a link's request.
 fn caller(metadata: &MetadataMap) -> Result<Caller, Status> {
     let text = |key: &str| {
         (metadata.get(key).and_then(|value| value.to_str().ok()))

@@ -1,5 +1,5 @@
-//! The two halves of a stream. The items under way in one direction are bounded by a window that the
-//! receiver gives back as it consumes them, so a slow receiver holds up its own sender and nobody else.
+//! The two halves of a stream. A credit-based window bounds the items in flight in each direction, so a slow receiver
+//! blocks only its own sender.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::limits::{
 use crate::link::{Link, frame};
 use crate::proto::{Frame, FrameKind};
 
-/// The half of a stream that items are sent on. Dropping it tells the peer that no more come.
+/// The sending half of a stream. Dropping it signals the end of the stream to the peer.
 #[derive(Debug)]
 pub struct StreamSender {
     link: Arc<Link>,
@@ -29,8 +29,8 @@ impl StreamSender {
         Self { link, call, credit }
     }
 
-    /// Sends one item after those sent before. Waits while the peer's window or the link's queue
-    /// is full. Dropping the future may leave the item unsent, never half sent.
+    /// Sends one item, in order. Waits while the peer's window or the link's queue is full. If the future is dropped,
+    /// the item is either sent completely or not at all.
     ///
     /// # Errors
     /// [`Closed::Ended`] once the peer has dropped its receiver or the link broke,
@@ -52,7 +52,7 @@ impl StreamSender {
         Ok(())
     }
 
-    /// Whether the peer takes no more items, or the link broke.
+    /// Whether the peer has dropped its receiver, or the link broke.
     pub fn is_closed(&self) -> bool {
         self.credit.is_closed()
     }
@@ -64,13 +64,13 @@ impl Drop for StreamSender {
     }
 }
 
-/// The half of a stream that items arrive on. Dropping it tells the peer to send no more.
+/// The receiving half of a stream. Dropping it makes the peer stop sending.
 #[derive(Debug)]
 pub struct StreamReceiver {
     link: Arc<Link>,
     call: u64,
     items: mpsc::Receiver<Bytes>,
-    /// Units consumed and not yet given back to the sender.
+    /// Units consumed but not yet returned to the sender as credit.
     consumed: u32,
 }
 
@@ -84,8 +84,7 @@ impl StreamReceiver {
         }
     }
 
-    /// The next item, in the order in which they were sent; none when the peer has dropped its
-    /// sender or the link broke. Cancel safe.
+    /// Returns the next item in order, or `None` once the peer has dropped its sender or the link broke. Cancel safe.
     pub async fn next(&mut self) -> Option<Bytes> {
         std::future::poll_fn(|cx| self.poll_item(cx)).await
     }
@@ -99,7 +98,7 @@ impl StreamReceiver {
                     method: std::mem::take(&mut self.consumed),
                     ..frame(self.call, FrameKind::StreamCredit)
                 };
-                // A link that has ended ends the stream by itself.
+                // Fails only if the link has closed, which ends the stream anyway.
                 let _ = self.link.outbox.push_small(credit);
             }
         }

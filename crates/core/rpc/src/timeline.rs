@@ -9,7 +9,7 @@ impl Timeline {
         self.runs.last().map_or(0, |run| run.id)
     }
 
-    /// The write count at which a run ended, or has arrived.
+    /// The write count at the end of a run, or the current count for the last run.
     fn end_of(&self, id: u64) -> Option<u64> {
         let position = self.runs.iter().position(|run| run.id == id)?;
         let next = self.runs.get(position + 1);
@@ -31,7 +31,7 @@ impl Timeline {
             return Verdict::Reverted;
         }
         let mut later = self.runs.iter().rev().take_while(|run| run.id != common.id);
-        // If the common run is still going on, `known` may be the history of a copy.
+        // If the common run is still running, `known` may be the history of a clone of the directory.
         if end > known_end || common.id == self.run() || later.any(|run| run.has_replicated) {
             Verdict::Diverged
         } else {
@@ -65,14 +65,14 @@ pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
 mod tests {
     use super::*;
 
-    /// Continues a timeline with a run that replicates and ends at `writes`.
+    /// Extends a timeline with a run that replicates and ends at `writes`.
     fn run(mut timeline: Timeline, id: u64, writes: u64) -> Timeline {
         start_run(&mut timeline.runs, id, timeline.writes);
         timeline.runs.last_mut().unwrap().has_replicated = true;
         Timeline { writes, ..timeline }
     }
 
-    /// Continues it with a run that has only stored itself.
+    /// Extends a timeline with a run whose only write is its own record.
     fn start(mut timeline: Timeline, id: u64) -> Timeline {
         start_run(&mut timeline.runs, id, timeline.writes);
         timeline.writes += 1;
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_continues_or_restarts_is_accepted() {
+    fn continuing_or_restarted_node_is_accepted() {
         let known = first(100);
         let restarted_often = (2..50).fold(first(100), start);
         for now in [
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn one_lost_write_is_detected_however_often_the_node_restarts() {
+    fn one_lost_write_is_detected_after_any_number_of_restarts() {
         let mut now = first(99);
         for id in 2..=RUNS_MAX as u64 {
             now = start(now, id);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_from_an_earlier_run_is_reverted() {
+    fn directory_from_earlier_run_is_reverted() {
         let known = (2..50).fold(first(100), |known, id| run(known, id, id * 100));
         let recent = Timeline {
             runs: known.runs[..RUNS_MAX - 1].to_vec(),
@@ -120,18 +120,18 @@ mod tests {
     }
 
     #[test]
-    fn a_reverted_directory_that_has_made_progress_has_diverged() {
+    fn reverted_directory_with_new_progress_is_diverged() {
         let known = first(100);
         let served = run(first(50), 2, 500);
         assert_eq!(served.compare(&known), Verdict::Diverged);
         assert_eq!(start(served.clone(), 3).compare(&known), Verdict::Diverged);
-        // The original, in the view of a node that knows the copy.
+        // The original directory, as seen by a node that knows the clone.
         assert_eq!(start(first(100), 4).compare(&served), Verdict::Diverged);
         assert_eq!(first(50).compare(&served), Verdict::Diverged);
     }
 
     #[test]
-    fn a_process_that_was_restored_with_its_memory_is_reverted() {
+    fn process_restored_from_vm_snapshot_is_reverted() {
         assert_eq!(first(60).compare(&first(100)), Verdict::Reverted);
     }
 }

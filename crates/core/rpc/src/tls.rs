@@ -1,7 +1,8 @@
-//! TLS between two nodes, over any stream of bytes. Both sides show a certificate, and each takes the other for a node of its cluster
-//! only if a known authority has signed it, and if it is for the name that all nodes of the cluster have in theirs.
+//! Mutual TLS between two nodes, over any byte stream. Each side accepts the other's certificate only if a trusted
+//! authority has signed it and it is valid for the name that all nodes of the cluster share.
 //!
-//! Who has the files of certificates makes a [`PeerTls`]; a [`Transport`](crate::Transport) uses it for its connections.
+//! The caller loads the certificates and creates a [`PeerTls`], which a [`Transport`](crate::Transport) uses for its
+//! connections.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::transport::{ByteStream, Connection};
 
-/// What a node shows its peers, and whom it takes for one.
+/// A node's TLS client and server configuration for peer connections.
 #[derive(Clone)]
 pub struct PeerTls {
     name: ServerName<'static>,
@@ -30,10 +31,10 @@ impl std::fmt::Debug for PeerTls {
 }
 
 impl PeerTls {
-    /// For the nodes whose certificates are for `name`.
+    /// Creates the configuration for a cluster whose certificates are valid for `name`.
     ///
     /// # Errors
-    /// What the library has against the whole.
+    /// The error from rustls, if the configuration is invalid.
     pub fn new(
         name: ServerName<'static>,
         shown: Arc<CertifiedKey>,
@@ -64,19 +65,19 @@ impl PeerTls {
         })
     }
 
-    /// Speaks first, to a node that was dialled.
+    /// Performs the client handshake on an outgoing connection.
     ///
     /// # Errors
-    /// The stream fails, or the other side is no node of this cluster.
+    /// The stream fails, or the server's certificate is not valid for this cluster.
     pub async fn connect(&self, stream: impl ByteStream) -> io::Result<Connection> {
         let connected = self.connector.connect(self.name.clone(), stream).await?;
         Ok(Box::new(connected))
     }
 
-    /// Answers who has dialled.
+    /// Performs the server handshake on an incoming connection.
     ///
     /// # Errors
-    /// The stream fails, or the other side is no node of this cluster.
+    /// The stream fails, or the client's certificate is not valid for this cluster.
     pub async fn accept(&self, stream: impl ByteStream) -> io::Result<Connection> {
         let accepted = self.acceptor.accept(stream).await?;
         let shown = accepted.get_ref().1.peer_certificates();

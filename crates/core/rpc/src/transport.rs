@@ -1,7 +1,7 @@
-//! How bytes travel between two nodes, where it is not TCP.
+//! A pluggable transport between nodes, as an alternative to plain TCP.
 //!
-//! Without a [`Transport`] the pool and the server use the system's sockets, and nothing here is used. The simulator
-//! has a transport of its own. Called by `dial` and `server`.
+//! Without a [`Transport`], the pool and the server use the system's sockets. The simulator provides its own transport.
+//! Used by `dial` and `server`.
 
 use std::fmt;
 use std::future::ready;
@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 
-/// Bytes in both directions, in order, until one side drops its end.
+/// An ordered, bidirectional byte stream that closes when either side drops it.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> ByteStream for T {}
@@ -25,13 +25,13 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> ByteStream for T {}
 /// One end of a connection between two nodes.
 pub type Connection = Box<dyn ByteStream>;
 
-/// Connections as they are accepted.
+/// A stream of accepted connections.
 pub type Incoming = BoxStream<'static, io::Result<Connection>>;
 
-/// A network.
+/// A network on which nodes can connect and listen.
 pub trait Transport: fmt::Debug + Send + Sync + 'static {
-    /// Connects to `address` (`host:port`). [`io::ErrorKind::ConnectionRefused`] says that the machine is there
-    /// and no process listens: its peers elect at once then. The caller gives up when it has waited enough.
+    /// Connects to `address` (`host:port`). [`io::ErrorKind::ConnectionRefused`] must mean that the host is up but no
+    /// process is listening, because it triggers immediate elections. The caller applies the timeout.
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>>;
 
     /// Listens on `address` until the stream is dropped.
@@ -41,7 +41,7 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     fn listen(&self, address: SocketAddr) -> io::Result<Incoming>;
 }
 
-/// Makes a transport's connections for tonic's client.
+/// Adapts a [`Transport`] to tonic's client.
 pub(crate) struct Connector(pub(crate) Arc<dyn Transport>);
 
 impl Service<Uri> for Connector {

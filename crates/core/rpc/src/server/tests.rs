@@ -1,4 +1,4 @@
-//! A server against peers that don't keep to the protocol.
+//! Tests of the server against peers that violate the protocol.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ impl PeerHandler for Echo {
     }
 }
 
-/// Dropping the sender ends the server.
+/// Starts a server. Dropping the returned sender stops it.
 async fn serve() -> (SocketAddr, oneshot::Sender<()>) {
     serve_some(Connections::default()).await
 }
@@ -119,7 +119,7 @@ impl Raw {
 }
 
 #[tokio::test]
-async fn a_link_must_say_who_and_what_it_is() {
+async fn link_with_missing_or_invalid_metadata_is_rejected() {
     let (addr, _running) = serve().await;
     let cases: [(&[(&'static str, &str)], &str); 4] = [
         (&[], "the gRPC metadata is missing levada-class"),
@@ -137,7 +137,7 @@ async fn a_link_must_say_who_and_what_it_is() {
         ),
     ];
     for (metadata, words) in cases {
-        let refused = Raw::open(addr, metadata).await.err().expect("refused");
+        let refused = Raw::open(addr, metadata).await.err().expect("rejected");
         assert_eq!(
             (refused.code(), refused.message()),
             (Code::InvalidArgument, words)
@@ -146,7 +146,7 @@ async fn a_link_must_say_who_and_what_it_is() {
 }
 
 #[tokio::test]
-async fn frames_that_mean_nothing_are_dropped() {
+async fn invalid_frames_are_ignored() {
     let (addr, _running) = serve().await;
     let mut raw = Raw::good(addr).await;
     let kinds = [0, 2, 3, 5, 6, 8, 9, 10, 11, 99, -1];
@@ -174,7 +174,7 @@ async fn frames_that_mean_nothing_are_dropped() {
 }
 
 #[tokio::test]
-async fn a_ping_is_answered() {
+async fn ping_returns_pong() {
     let (addr, _running) = serve().await;
     let mut raw = Raw::good(addr).await;
     raw.send(vec![frame(4, FrameKind::Ping)]).await;
@@ -185,7 +185,7 @@ async fn a_ping_is_answered() {
 }
 
 #[tokio::test]
-async fn a_stream_that_overruns_its_window_is_stopped() {
+async fn stream_exceeding_its_window_is_stopped() {
     let (addr, _running) = serve().await;
     let mut raw = Raw::good(addr).await;
     raw.send(vec![frame(1, FrameKind::StreamOpen)]).await;
@@ -201,7 +201,7 @@ async fn a_stream_that_overruns_its_window_is_stopped() {
 }
 
 #[tokio::test]
-async fn too_large_a_body_is_an_error_and_too_large_a_message_ends_the_link() {
+async fn oversized_body_returns_error_and_oversized_message_closes_link() {
     let (addr, _running) = serve().await;
     let mut raw = Raw::good(addr).await;
     let large = |bytes: usize| Frame {
@@ -228,7 +228,7 @@ async fn too_large_a_body_is_an_error_and_too_large_a_message_ends_the_link() {
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_http2_end_their_connection_only() {
+async fn invalid_http2_closes_only_its_own_connection() {
     let (addr, _running) = serve().await;
     let mut good = Raw::good(addr).await;
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -250,7 +250,7 @@ async fn bytes_that_are_no_http2_end_their_connection_only() {
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-/// Waits until the server hangs up.
+/// Waits until the server closes the connection.
 async fn ends(mut raw: TcpStream) {
     let mut answer = Vec::new();
     let ended = tokio::time::timeout(PATIENCE, raw.read_to_end(&mut answer)).await;
@@ -258,7 +258,7 @@ async fn ends(mut raw: TcpStream) {
 }
 
 #[tokio::test]
-async fn a_connection_that_opens_no_link_ends_and_one_that_has_stays() {
+async fn only_connections_without_a_link_time_out() {
     const FIRST_LINK: Duration = Duration::from_millis(500);
     let (addr, _running) = serve_some(Connections::new(8, FIRST_LINK)).await;
     let mut good = Raw::good(addr).await;
@@ -270,7 +270,7 @@ async fn a_connection_that_opens_no_link_ends_and_one_that_has_stays() {
 }
 
 #[tokio::test]
-async fn strangers_keep_no_peer_out() {
+async fn idle_connections_are_evicted_to_admit_a_peer() {
     let (addr, _running) = serve_some(Connections::new(4, PATIENCE * 2)).await;
     let mut first = Raw::good(addr).await;
     let mut strangers = Vec::new();
@@ -280,6 +280,6 @@ async fn strangers_keep_no_peer_out() {
     let mut second = Raw::good(addr).await;
     second.echoes(1).await;
     first.echoes(1).await;
-    // The oldest of them was closed for the peer.
+    // The oldest idle connection was closed to admit the peer.
     ends(strangers.remove(0)).await;
 }

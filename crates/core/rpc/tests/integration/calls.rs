@@ -1,4 +1,4 @@
-//! Calls over real sockets: answers, errors, sizes, bounds, cancellation.
+//! Tests of calls over real sockets: responses, errors, size limits, concurrency limits and cancellation.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use levada_rpc::limits::{BODY_BYTES_MAX, CALLS_MAX};
 use levada_rpc::{CallError, Class, RemoteError, code};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_are_answered_in_every_class() {
+async fn calls_succeed_in_every_class() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     for class in Class::ALL {
@@ -26,7 +26,7 @@ async fn calls_are_answered_in_every_class() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn errors_and_panics_of_a_handler_are_answers() {
+async fn handler_errors_and_panics_return_remote_errors() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let body = Bytes::from_static(b"no such shard");
@@ -46,7 +46,7 @@ async fn errors_and_panics_of_a_handler_are_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_largest_body_passes_and_a_larger_one_is_refused_in_words() {
+async fn max_size_body_succeeds_and_larger_body_is_rejected() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let largest = Bytes::from(vec![5; BODY_BYTES_MAX]);
@@ -75,7 +75,7 @@ async fn the_largest_body_passes_and_a_larger_one_is_refused_in_words() {
         .expect("opened");
     let refused = sender.send(larger).await;
     assert_eq!(refused, Err(levada_rpc::Closed::TooLarge { bytes }));
-    // The stream goes on.
+    // The stream remains usable.
     sender
         .send(Bytes::from_static(b"small"))
         .await
@@ -84,7 +84,7 @@ async fn the_largest_body_passes_and_a_larger_one_is_refused_in_words() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ten_thousand_calls_at_once_are_all_answered_or_turned_away() {
+async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     // One call dials; the others find the link up.
@@ -124,12 +124,12 @@ async fn ten_thousand_calls_at_once_are_all_answered_or_turned_away() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_in_the_hands_of_a_handler_are_bounded() {
+async fn calls_beyond_the_in_flight_limit_return_overloaded() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peers = peers();
     let peer = peers.get(&node.addr.to_string());
-    // All calls go over one connection: each connection has a bound of its own.
+    // All calls use one connection, because the limit is per connection.
     let mut calls: FuturesUnordered<_> = (0..CALLS_MAX + 100)
         .map(|_| peer.call(Class::Raft, STALL, 0, Bytes::new(), PATIENCE))
         .collect();
@@ -152,7 +152,7 @@ async fn calls_in_the_hands_of_a_handler_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_that_times_out_is_cancelled_at_the_peer() {
+async fn timed_out_call_is_cancelled_on_the_peer() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());
@@ -165,14 +165,14 @@ async fn a_call_that_times_out_is_cancelled_at_the_peer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bulk_does_not_hold_up_raft() {
+async fn bulk_traffic_does_not_block_raft_calls() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let large = Bytes::from(vec![5; BODY_BYTES_MAX]);
     let mut bulk: FuturesUnordered<_> = (0..24)
         .map(|_| peer.call(Class::Bulk, ECHO, 0, large.clone(), PATIENCE))
         .collect();
-    // The last of them is far from done when the first has come back.
+    // When the first bulk call returns, the last is far from complete.
     let first = bulk.next().await.expect("a call");
     assert!(first.is_ok());
     let raft = async {
@@ -189,5 +189,8 @@ async fn bulk_does_not_hold_up_raft() {
             answer = bulk.next() => assert!(answer.is_some_and(|answer| answer.is_ok())),
         }
     }
-    assert!(!bulk.is_empty(), "Raft's calls came last");
+    assert!(
+        !bulk.is_empty(),
+        "the Raft calls finished after the bulk calls"
+    );
 }

@@ -1,4 +1,4 @@
-//! What a caller sees when the peer dies, stops, comes back, or was never there.
+//! Tests of calls to a peer that crashes, pauses, restarts or does not exist.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,14 +8,14 @@ use bytes::Bytes;
 use levada_rpc::{CallError, Class, Closed, PeerState};
 use tokio::net::TcpListener;
 
-/// An address whose port refuses.
+/// Returns an address on which nothing listens.
 async fn refusing() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
     listener.local_addr().expect("addr")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_server_ends_calls_and_streams_at_once_and_is_refused() {
+async fn killed_server_fails_calls_and_streams_immediately() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());
@@ -40,7 +40,7 @@ async fn a_killed_server_ends_calls_and_streams_at_once_and_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_comes_back_is_found_again() {
+async fn peer_reconnects_after_server_restart() {
     let node = Node::new(Handler::new()).await;
     let addr = node.addr;
     let peer = peers().get(&addr.to_string());
@@ -55,7 +55,7 @@ async fn a_server_that_comes_back_is_found_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_call_waits_for_the_dial_and_is_told_that_nobody_is_there() {
+async fn first_call_to_closed_port_returns_unreachable() {
     let peer = peers().get(&refusing().await.to_string());
     let answer = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
     assert_eq!(answer.await, Err(CallError::Unreachable { sent: false }));
@@ -71,7 +71,7 @@ async fn the_first_call_waits_for_the_dial_and_is_told_that_nobody_is_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_accepts_and_says_nothing_is_silent() {
+async fn server_that_accepts_but_never_responds_is_silent() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
     let peer = peers().get(&listener.local_addr().expect("addr").to_string());
     let at = Instant::now();
@@ -83,7 +83,7 @@ async fn a_server_that_accepts_and_says_nothing_is_silent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_stops_is_silent_until_it_is_heard_again() {
+async fn paused_peer_is_silent_until_it_responds_again() {
     let node = Node::new(Handler::new()).await;
     let proxy = Proxy::to(node.addr).await;
     let peer = peers().get(&proxy.addr.to_string());
@@ -100,26 +100,26 @@ async fn a_peer_that_stops_is_silent_until_it_is_heard_again() {
         };
         let (answer, took) = tokio::join!(call, silence);
         assert!(took >= Duration::from_millis(300), "{took:?}");
-        // What was under way is answered late, and the peer is up again.
+        // The call in flight completes late, and the peer is up again.
         assert_eq!(answer, Ok(Bytes::new()));
         until_state(&peer, PeerState::Up).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_is_only_idle_stays_up() {
+async fn idle_peer_stays_up() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     until_state(&peer, PeerState::Up).await;
     let mut state = peer.state();
     state.mark_unchanged();
-    // That nothing changes can only be seen by waiting.
+    // The absence of a change can only be observed by waiting.
     let quiet = tokio::time::timeout(Duration::from_millis(1_500), state.changed()).await;
     assert!(quiet.is_err(), "{:?}", *state.borrow());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shutdown_ends_links_without_waiting_for_stalled_calls() {
+async fn shutdown_closes_links_without_waiting_for_stalled_calls() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());
@@ -135,7 +135,7 @@ async fn a_shutdown_ends_links_without_waiting_for_stalled_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forgotten_peer_ends_its_calls() {
+async fn removing_a_peer_fails_its_calls() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peers = peers();
@@ -156,7 +156,7 @@ async fn a_forgotten_peer_ends_its_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_clone_of_a_pool_and_its_peer_ends_the_connection() {
+async fn dropping_pool_and_last_peer_handle_closes_the_connection() {
     let node = Node::new(Handler::new()).await;
     let pool = peers();
     let peer = pool.get(&node.addr.to_string());

@@ -1,6 +1,5 @@
-//! What a call costs. `cargo test -p levada-rpc --test integration figures -- --ignored --nocapture`, with
-//! `--release` for figures that mean something. Caller and server share the process, so the CPU is
-//! that of both sides.
+//! Benchmark of calls and streams: `cargo test --release -p levada-rpc --test integration benchmark -- --ignored
+//! --nocapture`. The caller and the server share a process, so the CPU time covers both sides.
 
 #![allow(clippy::print_stdout)]
 
@@ -11,7 +10,7 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use levada_rpc::{Class, Peer, PeerState};
 
-/// CPU seconds of this process's threads, from Linux.
+/// CPU time of this process's threads in seconds. Linux only.
 fn cpu_secs() -> f64 {
     let threads = std::fs::read_dir("/proc/self/task").expect("Linux");
     let nanos = threads.map(|thread| {
@@ -31,7 +30,7 @@ async fn calls(peer: &Peer, method: u32, bytes: usize, at_once: usize, total: us
     let mut waiting: FuturesUnordered<_> = (0..at_once).map(|_| call()).collect();
     for number in 0..total {
         let answer = waiting.next().await.expect("a call");
-        assert_eq!(answer.expect("answered").len(), bytes);
+        assert_eq!(answer.expect("a response").len(), bytes);
         if number + at_once < total {
             waiting.push(call());
         }
@@ -76,7 +75,7 @@ async fn items(peer: &Peer, bytes: usize, total: usize) {
     );
 }
 
-/// How long Raft's calls take while the bulk link is saturated.
+/// Measures the latency of Raft calls while the bulk link is saturated.
 async fn raft_beside_bulk(peer: &Peer) {
     let large = Bytes::from(vec![5; 4 * 1024 * 1024]);
     let bulk = peer.clone();
@@ -100,7 +99,7 @@ async fn raft_beside_bulk(peer: &Peer) {
     println!("Raft's calls beside bulk: p50 {p50:?}, p99 {p99:?}, longest {max:?}");
 }
 
-/// What idle links cost.
+/// Measures the CPU usage of idle links.
 async fn idle(peer: &Peer) {
     const FOR: Duration = Duration::from_secs(5);
     let cpu = cpu_secs();
@@ -113,8 +112,8 @@ async fn idle(peer: &Peer) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "prints figures, takes half a minute"]
-async fn figures() {
+#[ignore = "benchmark; takes half a minute"]
+async fn measure_throughput_and_latency() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     calls(&peer, ECHO, 100, 1, 5_000).await;

@@ -1,4 +1,4 @@
-//! Admission by timelines, and relays.
+//! Tests of member admission by timeline, and of relays.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -155,7 +155,7 @@ async fn connected_pair() -> (Process, Process, (Bytes, u64), Members) {
 }
 
 #[tokio::test]
-async fn a_node_that_has_lost_one_reported_write_is_fenced() {
+async fn node_that_lost_one_reported_write_is_fenced() {
     let (first, second, old_disk, members) = connected_pair().await;
     // This ends its connections, as a crash would.
     second.peers.roster().fence(Fence::Superseded(NodeId(1)));
@@ -168,10 +168,10 @@ async fn a_node_that_has_lost_one_reported_write_is_fenced() {
 
 /// A paused peer can respond to a greeting from before the node has replicated.
 #[tokio::test]
-async fn one_rejection_does_not_fence_a_node_that_has_replicated_since_its_greeting() {
+async fn one_rejection_does_not_fence_node_that_replicated_since_its_greeting() {
     let (first, second, old_disk, mut members) = connected_pair().await;
     second.peers.roster().fence(Fence::Superseded(NodeId(1)));
-    // A listener that is not served yet stands for the paused peer.
+    // A listener that is not served yet simulates the paused peer.
     let (mut servers, paused) = bind(1).await;
     members.insert(NodeId(3), paused[&NodeId(1)].clone());
     until_state(
@@ -189,7 +189,7 @@ async fn one_rejection_does_not_fence_a_node_that_has_replicated_since_its_greet
 }
 
 #[tokio::test]
-async fn a_current_copy_that_is_not_at_the_members_address_is_rejected() {
+async fn duplicate_process_at_another_address_is_rejected() {
     let (_first, second, _, members) = connected_pair().await;
     let copy = Process::start(2, 3, second.disk(), &members, PeerOptions::default());
     let address = &members[&NodeId(1)];
@@ -198,7 +198,7 @@ async fn a_current_copy_that_is_not_at_the_members_address_is_rejected() {
 }
 
 #[tokio::test]
-async fn a_third_member_relays_until_the_direct_path_works() {
+async fn third_member_relays_until_direct_path_recovers() {
     let (servers, members) = bind(3).await;
     let link = Arc::new(CutLink {
         to: members[&NodeId(3)].clone(),

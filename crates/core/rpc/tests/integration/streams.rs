@@ -1,4 +1,4 @@
-//! Streams over real sockets: order, windows, ends.
+//! Tests of streams over real sockets: ordering, flow control and closing.
 
 use crate::common::*;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ async fn items_of_many_streams_arrive_in_order_under_load() {
             let (sender, receiver) = opened.expect("opened");
             let send = async move {
                 for number in 0..ITEMS {
-                    // Small ones and, now and then, one of several units.
+                    // Mostly small items, and occasionally one that takes several window units.
                     let size = if number % 100 == 0 { 70_000 } else { 8 };
                     let mut item = vec![0; size];
                     item[..4].copy_from_slice(&stream.to_be_bytes());
@@ -46,7 +46,7 @@ async fn items_of_many_streams_arrive_in_order_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_receiver_that_takes_nothing_holds_up_its_sender_and_nobody_else() {
+async fn stalled_receiver_blocks_only_its_own_sender() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let held = peer.open(Class::Bulk, STREAM_HELD, 0).await;
@@ -70,14 +70,14 @@ async fn a_receiver_that_takes_nothing_holds_up_its_sender_and_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_largest_items_pass_through_the_window() {
+async fn large_items_pass_through_the_window() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let opened = peer.open(Class::Bulk, STREAM_ECHO, 0).await;
     let (sender, mut receiver) = opened.expect("opened");
     let send = async move {
         for number in 0..24_u8 {
-            // Odd sizes leave part of the window held back at the receiver.
+            // Odd sizes make the receiver withhold some credit.
             let size = usize::from(number % 3) * 1_500_000 + 1;
             sender
                 .send(Bytes::from(vec![number; size]))
@@ -97,12 +97,12 @@ async fn the_largest_items_pass_through_the_window() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_direction_is_closed_by_dropping_its_half() {
+async fn dropping_a_half_closes_its_direction() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());
 
-    // The peer drops its receiver: sending fails, while what the peer sent before still arrives, then its end.
+    // The peer drops its receiver: sending fails, but the items that the peer sent earlier still arrive before the end.
     let opened = peer.open(Class::Request, STREAM_ONE, 0).await;
     let (sender, mut receiver) = opened.expect("opened");
     sender.send(Bytes::from_static(b"one")).await.expect("sent");

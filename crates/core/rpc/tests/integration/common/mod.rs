@@ -18,37 +18,37 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{oneshot, watch};
 
-/// Answers with the body, at once.
+/// Returns the body immediately.
 pub(crate) const ECHO: u32 = 1;
-/// Answers with the body after the task was spawned.
+/// Returns the body after yielding once, so that the server spawns a task.
 pub(crate) const LATER: u32 = 2;
-/// Never answers.
+/// Never responds.
 pub(crate) const STALL: u32 = 3;
-/// Answers with error 7 and the body as its message.
+/// Returns error 7 with the body as its message.
 pub(crate) const FAIL: u32 = 4;
 /// Panics at the first poll.
 pub(crate) const PANIC: u32 = 5;
-/// Answers with as many bytes as the partition's number.
+/// Returns a body whose size is the `partition` argument.
 pub(crate) const GROW: u32 = 6;
-/// Answers with the [`Caller`] in text form.
+/// Returns the [`Caller`] as text.
 pub(crate) const WHO: u32 = 8;
 /// Panics after the task was spawned.
 pub(crate) const PANIC_LATER: u32 = 9;
-/// Streams: sends each item back.
+/// Stream method: echoes each item.
 pub(crate) const STREAM_ECHO: u32 = 20;
-/// Streams: takes nothing and sends nothing.
+/// Stream method: neither receives nor sends.
 pub(crate) const STREAM_HELD: u32 = 21;
-/// Streams: takes one item, then drops its receiver and then its sender.
+/// Stream method: echoes one item, dropping its receiver first and its sender afterwards.
 pub(crate) const STREAM_ONE: u32 = 22;
-/// Streams: sends items as fast as it can until the peer stops it.
+/// Stream method: sends items as fast as possible until the peer stops it.
 pub(crate) const STREAM_FLOOD: u32 = 23;
 
-/// Long enough for anything that should happen, on a busy machine.
+/// A timeout that is long enough even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(crate) struct Handler {
-    /// Calls of STALL that began and were not dropped.
+    /// Number of `STALL` calls in progress.
     pub(crate) stalled: watch::Sender<usize>,
     pub(crate) stalled_max: AtomicUsize,
     pub(crate) streams_ended: watch::Sender<usize>,
@@ -68,7 +68,7 @@ impl Handler {
     }
 }
 
-/// Waits for a value of a watch.
+/// Waits until a watched value satisfies a condition.
 pub(crate) async fn until<T: Clone + std::fmt::Debug>(
     mut watch: watch::Receiver<T>,
     wanted: impl FnMut(&T) -> bool,
@@ -77,7 +77,7 @@ pub(crate) async fn until<T: Clone + std::fmt::Debug>(
     let found = found.is_ok_and(|found| found.is_ok());
     if !found {
         let last = watch.borrow().clone();
-        panic!("waited in vain, last was {last:?}");
+        panic!("timed out; the last value was {last:?}");
     }
 }
 
@@ -120,10 +120,10 @@ impl PeerHandler for Handler {
                 let message = String::from_utf8_lossy(&body).into_owned();
                 std::future::ready(Err(RemoteError::new(7, message))).boxed()
             }
-            PANIC => async { panic!("as the test asked") }.boxed(),
+            PANIC => async { panic!("intentional test panic") }.boxed(),
             PANIC_LATER => async {
                 tokio::task::yield_now().await;
-                panic!("as the test asked")
+                panic!("intentional test panic")
             }
             .boxed(),
             GROW => std::future::ready(Ok(Bytes::from(vec![7; partition as usize]))).boxed(),
@@ -176,7 +176,7 @@ impl PeerHandler for Handler {
     }
 }
 
-/// A server with a runtime of its own, so that it can be killed as a process would be.
+/// A server with its own runtime, so that it can be killed like a process.
 pub(crate) struct Node {
     pub(crate) addr: SocketAddr,
     runtime: Option<tokio::runtime::Runtime>,
@@ -223,7 +223,7 @@ impl Node {
         Self::start(SocketAddr::from(([127, 0, 0, 1], 0)), handler).await
     }
 
-    /// Drops every task and socket at once.
+    /// Drops every task and socket immediately.
     pub(crate) fn kill(mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();

@@ -1,6 +1,6 @@
-//! Queues: what they hold, in whole and by partition, and the messages that wait in them.
+//! Admin operations on queues: message counts, in total and by partition, and the waiting messages.
 //!
-//! A figure of which a part's leader did not answer is null.
+//! A count is null if the leader of one of its partitions did not respond.
 
 mod in_flight;
 mod removal;
@@ -19,11 +19,11 @@ use levada_host::admin::{
 use levada_types::{PartitionId, QueueId};
 use serde_json::{Value, json};
 
-/// Messages that are shown if nothing is said.
+/// The default number of messages for `queues/peek`.
 const PEEKED_DEFAULT: usize = 10;
-/// Queues of which it is told that their dead letters go to one.
+/// Maximum number of source queues that are listed for a dead-letter queue.
 const SOURCES_MAX: usize = 1_000;
-/// The blocked FIFO groups that `queues/show` lists.
+/// Maximum number of blocked FIFO groups that `queues/show` lists.
 const BLOCKED_GROUPS_MAX: usize = 5;
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
@@ -84,7 +84,7 @@ async fn list(scope: &Scope, request: &Request) -> Value {
     })
 }
 
-/// One queue, and its parts.
+/// Describes one queue and its partitions.
 async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let queue = find(scope, name).await?;
     let (found, holds) = look(scope, std::slice::from_ref(&queue)).await;
@@ -115,7 +115,7 @@ fn may_be_blocked(queue: &Queue, total: Option<PartHolds>) -> bool {
         && total.is_some_and(|total| total.counts.ready > 0 && total.counts.in_flight > 0)
 }
 
-/// Messages that wait.
+/// Returns messages without receiving them.
 async fn peek(
     host: &levada_host::Host,
     scope: &Scope,
@@ -138,7 +138,7 @@ async fn peek(
     let queue = find(scope, request.name()?).await?;
     if let Some(partition) = request.partition {
         let others = queue.partitions.iter().filter(|other| other.0 != partition);
-        // Nothing is behind the last position.
+        // Skips the other partitions by starting after their last position.
         after.extend(others.map(|other| (*other, u64::MAX)));
     }
     let selection = in_flight::selection(&scope.broker, request.state.as_deref())?;
@@ -166,7 +166,7 @@ async fn find(scope: &Scope, name: &str) -> Result<Arc<Queue>, ViewError> {
     found.await?.ok_or_else(missing)
 }
 
-/// Where the dead letters of each go, and what all of these queues hold.
+/// Returns each queue's dead-letter queue, and the message counts of all these queues.
 async fn look(scope: &Scope, queues: &[Arc<Queue>]) -> (Vec<Option<DeadLetters>>, Holds) {
     let found: Vec<Option<DeadLetters>> = queues
         .iter()
@@ -219,7 +219,7 @@ fn counts(holds: Option<PartHolds>) -> model::Counts {
     }
 }
 
-/// Where an earlier look ended: a position in each partition.
+/// Parses a peek cursor, which has a position for each partition.
 fn cursor(text: &str) -> Option<BTreeMap<PartitionId, u64>> {
     let place = |place: &str| {
         let (partition, from) = place.split_once(':')?;
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_is_the_sum_of_its_parts_if_all_have_answered() {
+    fn queue_total_requires_responses_from_all_partitions() {
         let all = parts(&[Some(holds(3, Some(70))), Some(holds(0, None))]);
         let sum = whole(QueueId(1), &all).unwrap();
         assert_eq!((sum.counts.ready, sum.counts.in_flight), (3, 2));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn where_a_look_ended_is_read_back() {
+    fn peek_cursor_is_parsed() {
         let read = cursor("3:12,5:40").unwrap();
         assert_eq!(read, [(PartitionId(3), 12), (PartitionId(5), 40)].into());
         for bad in ["", "3", "3:", "3:1,", "a:1", "-1:2"] {

@@ -14,7 +14,7 @@ use crate::codec::QueueAttributes;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// One in this many failed attempts is logged.
 const ATTEMPTS_PER_WARNING: u64 = 30;
-/// Queues that are created at once.
+/// Maximum number of queues that are created concurrently.
 const CONCURRENCY_MAX: usize = 16;
 
 /// The declared queues, which are valid and consistent.
@@ -87,7 +87,8 @@ impl DeclaredQueues {
         self.stages.is_empty()
     }
 
-    /// Creates the queues that do not exist, and waits while the cluster is unavailable. Several nodes can do so at once.
+    /// Creates the queues that do not exist, and waits while the cluster is unavailable. Several nodes can run this
+    /// concurrently.
     ///
     /// # Errors
     /// SQS rejected a queue.

@@ -19,7 +19,7 @@ pub static RESOURCE_TYPES: &[Provider] = &[
 
 /// Leaves space for `.fifo` in 80 characters.
 const GENERATED_NAME_LEN_MAX: usize = 75;
-/// The values of attributes that are removed from a template.
+/// The values to restore when attributes are removed from a template.
 const DEFAULTS: &[(&str, &str)] = &[
     ("ContentBasedDeduplication", "false"),
     ("DeduplicationScope", "queue"),

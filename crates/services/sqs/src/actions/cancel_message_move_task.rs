@@ -18,7 +18,7 @@ pub(super) async fn call(
         .await?
         .ok_or_else(|| SqsError::resource_not_found("SourceArn"))?;
     let source = cx.authorized(source).await?;
-    // A handle is text that anyone can make: the task must be one of the queue that the caller owns.
+    // A handle can be forged, so the task must belong to the queue that the caller owns.
     let task = handle
         .task
         .and_then(|task| cx.broker.move_task(task))

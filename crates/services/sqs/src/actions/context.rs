@@ -1,4 +1,4 @@
-//! What every action has at hand: the caller, the broker, and how to find a queue.
+//! The request context of an action: the caller, the broker, and helpers to find and authorize a queue.
 
 use std::sync::Arc;
 
@@ -11,17 +11,17 @@ use levada_types::QueueArn;
 use super::policy;
 use crate::codec::{Action, QueueAttributes, QueueFacts, SqsError, queue_url};
 
-/// What the actions need of one request.
+/// The context of one request.
 pub(super) struct Context<'a> {
     pub(super) host: &'a Host,
     pub(super) broker: &'a Broker,
     pub(super) caller: &'a Caller,
-    /// The requested action: queue policies are evaluated for it.
+    /// The requested action, for which queue policies are evaluated.
     pub(super) action: Action,
 }
 
 impl Context<'_> {
-    /// The queue of a URL, if the caller may do this to it.
+    /// Returns the queue at a URL, if the caller may perform the action on it.
     pub(super) async fn queue(&self, url: &str) -> Result<Arc<Queue>, Failure> {
         if let Some(name) = queue_url::bare_name(url) {
             let (account, region) = (self.caller.account, &self.caller.region);
@@ -50,7 +50,7 @@ impl Context<'_> {
         self.authorized(queue).await
     }
 
-    /// A queue, if the caller may do this to it.
+    /// Returns `queue` if the caller may perform the action on it.
     pub(super) async fn authorized(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
         let access = &self.host.access;
         if access.is_free(self.caller, queue.account, policy_of(&queue))
@@ -58,12 +58,12 @@ impl Context<'_> {
         {
             return Ok(queue);
         }
-        // Boxed: otherwise every request's future would be as large as this one.
+        // Boxed, so that it does not enlarge the future of every request.
         Box::pin(self.judged_anew(queue)).await
     }
 
     async fn judged_anew(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
-        // Another node may have just changed the policy: it is evaluated again on the current catalog.
+        // Another node may have just changed the policy, so evaluate it again on the current catalog.
         self.broker.catch_up_catalog().await?;
         let (account, region) = (queue.account, &queue.region);
         let found = self.broker.find_queue(account, region, &queue.name);
@@ -89,7 +89,7 @@ impl Context<'_> {
         let action = match self.action.permission() {
             Some(action) => action,
             None if queue.account == self.caller.account => self.action,
-            // No policy can open it to another account.
+            // No policy can grant this action to another account.
             None => return Err(Refusal::NOT_OPENED),
         };
         let asked = AccessRequest {
@@ -103,14 +103,14 @@ impl Context<'_> {
         access.check(self.caller, policy_of(queue), asked)
     }
 
-    /// Like `queue`, after catching up with the catalog's leader: for actions that show a queue's attributes or change
-    /// the queue. In the copy of a node that was cut off for a while, the name may still belong to a deleted queue.
+    /// Like `queue`, after catching up with the catalog leader. For actions that describe or update a queue: in a stale
+    /// local catalog, the name may still refer to a deleted queue.
     pub(super) async fn current_queue(&self, url: &str) -> Result<Arc<Queue>, Failure> {
         self.broker.catch_up_catalog().await?;
         self.queue(url).await
     }
 
-    /// The queue of an ARN, if the caller owns it.
+    /// Returns the queue with this ARN, if it is in the caller's account and region.
     pub(super) async fn queue_of_arn(&self, arn: &QueueArn) -> Result<Option<Arc<Queue>>, Failure> {
         if arn.account != self.caller.account || arn.region != self.caller.region {
             return Ok(None);

@@ -25,7 +25,7 @@ pub(super) async fn call(
     })
 }
 
-/// The queue of that name with those attributes: the one that exists, or a new one.
+/// Creates the queue, or returns the existing queue with the same name and attributes.
 pub(super) async fn create(
     cx: &Context<'_>,
     request: CreateQueueRequest,
@@ -54,7 +54,7 @@ pub(super) async fn create(
         && !cx.host.encryption().may_be_claimed()
         && attributes.verbatim.remove(own_encryption).is_some()
     {
-        // Every queue answers `false` then, whatever its row has.
+        // Without encryption every queue reports `false`, regardless of its stored value.
         command.attributes.remove(own_encryption);
         created = cx.broker.create_queue(command).await?;
     }
@@ -67,7 +67,8 @@ pub(super) async fn create(
     }
 }
 
-/// Refuses a new queue to an account that has as many as it may. Where callers prove nothing they could name another account.
+/// Rejects a new queue if the account has reached its queue limit. Not enforced for unauthenticated callers, which
+/// could simply use another account.
 fn check_room(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError> {
     let (caller, account) = (cx.caller, cx.caller.account);
     let is_known = || {

@@ -49,7 +49,8 @@ pub(crate) enum EnsureQueueError {
 
 impl From<Failure> for EnsureQueueError {
     fn from(failure: Failure) -> Self {
-        // In the first case, another node created the queue with other attributes, which the next attempt reports.
+        // `QueueNameExists` means that another node created the queue with different attributes, which the next attempt
+        // reports.
         let retryable = [
             SqsErrorKind::QueueNameExists,
             SqsErrorKind::QueueDeletedRecently,

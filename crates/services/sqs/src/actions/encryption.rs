@@ -1,4 +1,4 @@
-//! What a queue says of its encryption, and the key of KMS that it names.
+//! Checks for a queue's encryption attributes and its KMS key.
 
 use levada_broker::Queue;
 use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_MASTER_KEY};
@@ -6,12 +6,12 @@ use levada_host::{Caller, Host};
 
 use crate::codec::{QueueAttributeName as Name, QueueAttributes, SqsError, SqsErrorKind as Kind};
 
-/// What a sender needs of the key. Source: SQS's guide, "Amazon SQS key management".
+/// The KMS operations that a sender needs. Source: the SQS guide, "Amazon SQS key management".
 pub(crate) const TO_SEND: &[KeyOperation] = &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt];
-/// What a receiver needs.
+/// The KMS operations that a receiver needs.
 pub(crate) const TO_RECEIVE: &[KeyOperation] = &[KeyOperation::Decrypt];
 
-/// Refuses attributes that turn on what there is not.
+/// Rejects attributes that enable encryption if the cluster cannot provide it.
 pub(super) fn check_wanted(host: &Host, wanted: &QueueAttributes) -> Result<(), SqsError> {
     let name = if wanted.kms_master_key_id.is_some() {
         Name::KmsMasterKeyId
@@ -29,7 +29,7 @@ pub(super) fn check_wanted(host: &Host, wanted: &QueueAttributes) -> Result<(), 
     ))
 }
 
-/// Takes out of an answer what is not so.
+/// Reports encryption as disabled in a response if the cluster cannot provide it.
 pub(super) fn correct(host: &Host, answered: &mut Vec<(Name, String)>) {
     if host.encryption().may_be_claimed() {
         return;
@@ -45,7 +45,7 @@ pub(super) fn correct(host: &Host, answered: &mut Vec<(Name, String)>) {
     });
 }
 
-/// Refuses a caller for whom the queue's key does not do these, if the queue names one.
+/// Checks that the caller can perform `operations` with the queue's KMS key, if it has one.
 pub(crate) fn check_key(
     host: &Host,
     caller: &Caller,

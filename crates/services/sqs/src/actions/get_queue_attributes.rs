@@ -8,7 +8,7 @@ use crate::codec::{
     GetQueueAttributesRequest, GetQueueAttributesResponse, QueueAttributeName as Name, QueueCounts,
 };
 
-/// Attributes that the queue's partitions are asked for; the catalog has the others.
+/// The attributes that are read from the queue's partitions. All others come from the catalog.
 const COUNTED: [Name; 3] = [
     Name::ApproximateNumberOfMessages,
     Name::ApproximateNumberOfMessagesNotVisible,

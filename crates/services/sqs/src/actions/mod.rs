@@ -1,5 +1,5 @@
-//! The actions of SQS: one file each, thin. Each finds its queue, checks what needs the queue, and asks
-//! the broker.
+//! The SQS action handlers, one per file. A handler finds its queue, runs the checks that depend on it, and calls the
+//! broker.
 
 mod add_permission;
 mod cancel_message_move_task;
@@ -48,7 +48,7 @@ use levada_host::{Caller, Failure, Host};
 use crate::codec::{Request, Response};
 use context::Context;
 
-/// Answers a request. A receive stores its guard in `claims`, which the caller must hand over with the response.
+/// Handles a request. A receive stores its claim guard in `claims`, which the caller must pass on with the response.
 pub(crate) async fn call(
     host: &Host,
     caller: &Caller,
@@ -76,7 +76,7 @@ pub(crate) async fn call(
         Request::DeleteMessageBatch(r) => delete_message_batch::call(&cx, r)
             .await
             .map(Response::DeleteMessageBatch),
-        // Boxed: otherwise every connection's future would be as large as that of the largest rare action.
+        // Boxed, so that rare actions do not enlarge the future of every connection.
         other => Box::pin(call_rare(&cx, other, claims)).await,
     }
 }

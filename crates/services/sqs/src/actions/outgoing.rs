@@ -11,7 +11,7 @@ use levada_wire::message::deduplication::{hash, sha256_hex};
 use crate::codec::paging::sequence_number;
 use crate::codec::{Md5, SendMessageResponse, StoredMessage};
 
-/// The digests that the response has for a sent message.
+/// The digests in the response for a sent message.
 #[derive(Debug)]
 pub(super) struct Digests {
     pub(super) body: Md5,
@@ -19,8 +19,8 @@ pub(super) struct Digests {
     pub(super) system_attributes: Option<Md5>,
 }
 
-/// The command for one message. On a FIFO queue a missing deduplication id is made from the body. The engine applies
-/// the queue's `DeduplicationScope`.
+/// Builds the command for one message. On a FIFO queue, a missing deduplication ID is derived from the body. The engine
+/// applies the queue's `DeduplicationScope`.
 pub(super) fn new_message(
     queue: &Queue,
     mut stored: StoredMessage,

@@ -19,7 +19,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// The page that a request asks for. Without `MaxResults` it has the maximal length and no token for a next page.
+    /// Parses the paging parameters. Without `MaxResults`, the page has the maximum size and no next token.
     pub(super) fn of(max_results: Option<i64>, next_token: Option<&str>) -> Result<Self, SqsError> {
         let most = LIST_RESULTS_MAX as usize;
         Ok(Self {
@@ -35,12 +35,12 @@ impl Page {
         })
     }
 
-    /// The name after which the page begins.
+    /// The name after which the page starts.
     pub(super) fn after(&self) -> Option<&str> {
         self.after.as_deref()
     }
 
-    /// How many queues to look for: one more than the page holds, to see whether there is another page.
+    /// The number of queues to fetch: one more than the page size, to detect whether there is another page.
     pub(super) fn look_for(&self) -> usize {
         self.queues_max + 1
     }

@@ -1,4 +1,4 @@
-//! A queue's policy: its validation, and its edits by `AddPermission` and `RemovePermission`.
+//! Validates a queue's policy, and updates it for `AddPermission` and `RemovePermission`.
 
 use levada_engine::proto::CatalogRefusal;
 use levada_host::Failure;
@@ -13,7 +13,8 @@ use crate::codec::SqsError;
 /// The queue attribute that holds the policy.
 pub(super) const ATTRIBUTE: &str = "Policy";
 
-/// Refuses a policy that can't be parsed, as it could never allow anything. AWS gives no reason; Levada does.
+/// Rejects a policy that cannot be parsed, because it could never allow anything. Unlike AWS, the error includes the
+/// reason.
 pub(super) fn check(policy: Option<&str>) -> Result<(), SqsError> {
     let Some(text) = policy else {
         return Ok(());
@@ -27,8 +28,7 @@ pub(super) fn check(policy: Option<&str>) -> Result<(), SqsError> {
     }
 }
 
-/// Changes the policy of the queue at `url`. If another request changed the queue meanwhile, `edit` is called again
-/// with the new policy.
+/// Updates the policy of the queue at `url`. After a concurrent update, `edit` is called again with the new policy.
 pub(super) async fn change(
     cx: &Context<'_>,
     url: &str,
@@ -51,6 +51,6 @@ pub(super) async fn change(
             Err(refusal) => return Err(refusal::of_queue(refusal, &queue.name)),
         }
     }
-    // Each attempt met a concurrent change of the queue.
+    // Every attempt conflicted with a concurrent update.
     Err(levada_wire::AwsError::throttling().into())
 }

@@ -12,7 +12,7 @@ use ring::hmac;
 use crate::codec::receipt::{self, MARK_LEN, Proof};
 use crate::codec::{SqsError, traced_receipt};
 
-/// Knows the receipt handles of this cluster from others, and from such as were made up.
+/// Encodes and verifies receipt handles. Rejects forged handles and those of other clusters.
 pub(super) struct Handles {
     marks: Option<Arc<Marks>>,
     now_ms: u64,
@@ -32,7 +32,7 @@ impl Handles {
         }
     }
 
-    /// The handle of a claim. While the cluster is being upgraded the older version must read it, too.
+    /// Encodes the handle of a claim. During a rolling upgrade, it uses a format that the older version can read.
     pub(super) fn encode(&self, receipt: &Receipt, format: u32) -> String {
         match &self.marks {
             Some(marks) if marks.are_given => {
@@ -57,7 +57,7 @@ impl Handles {
     }
 }
 
-/// Decodes a receipt handle, and refuses one of another queue.
+/// Decodes a receipt handle, and rejects one that belongs to another queue.
 pub(super) fn of_queue(
     handles: &Handles,
     handle: &str,
@@ -72,17 +72,17 @@ pub(super) fn of_queue(
     Ok(receipt)
 }
 
-/// The answer to one delete.
+/// Converts the result of one delete.
 pub(super) fn deleted(result: DeleteResult, handle: &str) -> Result<(), SqsError> {
     match result {
-        // `NotFound` is a result of queues on streams only.
+        // Only stream-backed queues return `NotFound`.
         DeleteResult::Deleted | DeleteResult::NotFound => Ok(()),
         DeleteResult::Expired => Err(SqsError::receipt_handle_expired(handle)),
     }
 }
 
-/// The answer to one visibility change. On a standard queue it succeeds without effect if the message is visible
-/// again already. That is how AWS was recorded to answer, though it documents `MessageNotInflight`.
+/// Converts the result of one visibility change. On a standard queue, it succeeds without effect if the message is
+/// already visible again. This matches recordings of AWS, although AWS documents `MessageNotInflight`.
 pub(super) fn changed(
     result: VisibilityResult,
     queue: &Queue,

@@ -1,4 +1,4 @@
-//! `ReceiveMessage`. While a long poll waits, it holds only the part of its request that the answer needs.
+//! `ReceiveMessage`. A waiting long poll retains only the request fields that the response needs.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ pub(super) async fn call(
         cx.caller.arn()
     });
     count(cx.broker, &queue, received.messages.len());
-    // A long poll over the limit gets an empty answer instead, even if a draining node did not let it wait.
+    // A long poll over the limit gets an empty response instead, even if a draining node did not let it wait.
     if received.over_limit && wait_secs == 0 {
         return Err(SqsError::over_limit_in_flight(queue.name.as_str()).into());
     }
@@ -75,7 +75,7 @@ fn count(broker: &Broker, queue: &Queue, messages: usize) {
     broker.count(counted, queue.id.0, messages.max(1));
 }
 
-/// Receives for a function what a client would get that wants everything.
+/// Receives messages with all their attributes, for a Lambda function.
 pub(crate) async fn receive_for_function(
     host: &Host,
     queue: &Arc<Queue>,
@@ -156,7 +156,7 @@ async fn receive(
     }
 }
 
-/// What was stored of claimed messages. Documents of topics are signed here.
+/// Decodes the payloads of claimed messages, and signs SNS envelopes.
 async fn stored_messages(
     cx: &Context<'_>,
     queue: &Queue,
@@ -166,7 +166,7 @@ async fn stored_messages(
     let decoded = claimed.iter().map(|claimed| {
         StoredMessage::from_payload(claimed.record.payload.clone()).map_err(|e| {
             let position = claimed.receipt.position;
-            // Only this receive counts, so that a redrive policy can remove the message. The others are released.
+            // Only this message's receive is counted, so that a redrive policy can remove it. The others are released.
             claims.resolve(0, position, Resolution::Confirm);
             let what = format!("queue {}, position {position}: {e}", queue.id);
             RouteError::Unreadable(what)
@@ -189,15 +189,16 @@ fn message(
 ) -> ReceivedMessage {
     let record = claimed.record;
     if !queue.settings.fifo && !stored.deduplication_id.is_empty() {
-        // From a FIFO topic: on a standard queue AWS shows neither deduplication id nor group.
+        // The message came from a FIFO topic. On a standard queue, AWS returns neither its deduplication ID nor its
+        // group.
         (stored.group_id, stored.deduplication_id) = Default::default();
     }
     let message_id = Uuid::from_stored(&record.message_id).text().to_string();
     let dead_letter_source = match record.dead_letter_source {
         0 => None,
         source => {
-            // A client that sends a dead letter again uses the id that it reads here. With the original one the message
-            // would be a duplicate for five minutes.
+            // A client that resends a dead letter reuses the deduplication ID that it reads here. With the original ID,
+            // the message would be dropped as a duplicate for five minutes.
             if !stored.deduplication_id.is_empty() {
                 stored.deduplication_id = message_id.clone().into();
             }

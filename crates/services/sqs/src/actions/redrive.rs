@@ -6,7 +6,7 @@ use levada_types::QueueArn;
 use super::context::{Context, attributes_of};
 use crate::codec::{QueueAttributes, RedrivePolicy};
 
-/// Checks the redrive policy among `attributes`, if there is one, of the queue `source`.
+/// Checks the redrive policy in `attributes`, if any, for the queue `source`.
 pub(super) async fn check(
     cx: &Context<'_>,
     source: &QueueArn,
@@ -20,7 +20,7 @@ pub(super) async fn check(
         .get("RedrivePolicy")
         .map_or("", String::as_str);
     let target = &policy.dead_letter_target;
-    // Both queues must be of one account and one region: a target elsewhere is reported as missing.
+    // Both queues must be in the same account and region. Any other target is reported as missing.
     let Some(target) = cx.queue_of_arn(target).await? else {
         return Err(RedrivePolicy::target_does_not_exist(text).into());
     };

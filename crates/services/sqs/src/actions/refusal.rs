@@ -1,4 +1,4 @@
-//! AWS's errors for changes that the catalog refused.
+//! Maps catalog errors to SQS errors.
 
 use levada_engine::proto::CatalogRefusal;
 use levada_host::Failure;
@@ -9,7 +9,7 @@ use tracing::error;
 use crate::codec::paging::TaskHandle;
 use crate::codec::{SqsError, StartMessageMoveTaskRequest};
 
-/// The error for a refused change of `queue`, unless the action has one of its own.
+/// Converts the catalog's rejection of a change to `queue`, for actions without a more specific error.
 pub(super) fn of_queue(refusal: CatalogRefusal, queue: &QueueName) -> Failure {
     match refusal {
         CatalogRefusal::NoSuchQueue => SqsError::queue_does_not_exist().into(),
@@ -23,12 +23,12 @@ pub(super) fn of_queue(refusal: CatalogRefusal, queue: &QueueName) -> Failure {
             TaskHandle::not_running().into()
         }
         CatalogRefusal::TaskActive => StartMessageMoveTaskRequest::already_running().into(),
-        // Each attempt met a concurrent change of the queue.
+        // Every attempt conflicted with a concurrent update.
         CatalogRefusal::Changed => AwsError::throttling().into(),
         CatalogRefusal::ExistsWithOtherAttributes => {
             SqsError::queue_name_exists("Attributes").into()
         }
-        // No action of SQS changes the cluster's members,
+        // No SQS action changes the cluster membership,
         CatalogRefusal::NoSuchMember
         | CatalogRefusal::AlreadyMember
         | CatalogRefusal::ChangeUnderWay

@@ -1,4 +1,4 @@
-//! `SendMessageBatch`: each entry is validated by itself, and one command per partition stores the valid ones.
+//! `SendMessageBatch`. Each entry is validated separately, and one command per partition stores the valid ones.
 
 use levada_broker::Counted;
 use levada_host::Failure;

@@ -1,4 +1,4 @@
-//! A stored message for `queues/peek`: what a consumer would receive, without a receipt handle.
+//! Describes a stored message for `queues/peek`, as a consumer would receive it but without a receipt handle.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -15,7 +15,7 @@ use crate::codec::{StoredAttribute, StoredMessage};
 /// The `error` of a message whose payload is lost.
 const LOST: &str = "the message data is corrupt or missing on this node and on every replica that was tried; see the node logs for details";
 
-/// One message of a queue. If it can't be read, it has an `error` instead of a body.
+/// Describes one message. If it cannot be read, the result has an `error` instead of a body.
 pub(crate) async fn shown_message(host: &Host, queue: &Queue, message: PeekedMessage) -> Message {
     let (state, visible_at) = match message.state {
         MessageState::Available => (None, None),
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_that_was_stored_is_shown() {
+    fn description_includes_all_stored_fields() {
         let sent = |name: &'static str, is_binary, value: &'static [u8]| StoredAttribute {
             name: Bytes::from_static(name.as_bytes()),
             data_type: Bytes::from_static(if is_binary { b"Binary" } else { b"String.x" }),

@@ -10,7 +10,8 @@ use super::refusal;
 use crate::codec::paging::TaskHandle;
 use crate::codec::{SqsError, StartMessageMoveTaskRequest, StartMessageMoveTaskResponse};
 
-/// What a task does to its source. Source: SQS's guide, "Configuring queue permissions for dead-letter queue redrive".
+/// The permissions that a task needs on its source. Source: the SQS guide, "Configuring queue permissions for
+/// dead-letter queue redrive".
 const TO_TAKE: &[&str] = &[
     "sqs:receivemessage",
     "sqs:deletemessage",
@@ -53,7 +54,7 @@ pub(super) async fn call(
         check_sending(&queue)?;
         destination = queue.id.0;
     } else {
-        // Each message goes back to where it came from.
+        // Each message returns to its source queue.
         for queue in cx.broker.dead_letter_sources(source.id, None, usize::MAX) {
             check_sending(&queue)?;
         }

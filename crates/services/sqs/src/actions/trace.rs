@@ -104,7 +104,7 @@ pub(super) fn polled(
     queue
 }
 
-/// `consumer` describes who received the messages.
+/// Records a receive. `consumer` identifies the receiver.
 pub(super) fn received(
     cx: &Context<'_>,
     queue: &Queue,

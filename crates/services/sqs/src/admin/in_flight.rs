@@ -113,7 +113,7 @@ pub(super) async fn release(
     Ok(Released { released })
 }
 
-/// The queue's in-flight limit bounds the scan.
+/// Scans the in-flight messages. The queue's in-flight limit bounds the scan.
 async fn find(
     broker: &Broker,
     queue: &Queue,

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::attributes::POLICY_ACTIONS_MAX;
 use super::{Action, Shape, SqsError, validate};
 
-/// Characters in a permission's label.
+/// Maximum length of a permission label.
 const LABEL_LEN_MAX: usize = 80;
 
 /// Adds a statement to a queue's policy.
@@ -21,10 +21,10 @@ pub struct AddPermissionRequest {
     /// The statement's `Sid`.
     #[serde(default, deserialize_with = "json::text")]
     pub label: String,
-    /// The accounts that are allowed.
+    /// The accounts that are granted access.
     #[serde(default, rename = "AWSAccountIds", deserialize_with = "json::texts")]
     pub aws_account_ids: Vec<String>,
-    /// What they are allowed to do, without `SQS:`; `*` is everything.
+    /// The allowed actions, without the `SQS:` prefix. `*` allows all.
     #[serde(default, deserialize_with = "json::texts")]
     pub actions: Vec<String>,
 }
@@ -80,7 +80,7 @@ fn check_action(name: &str) -> Result<(), SqsError> {
     let reason = match action.map(Action::permission) {
         Some(permission) if permission == action => return Ok(()),
         Some(None) => "Only the queue owner is allowed to invoke this action.",
-        // A batch, for which its plain form stands.
+        // A batch action cannot be granted: the corresponding single action covers it.
         Some(Some(_)) | None => "Please refer to the appropriate WSDL for a list of valid actions.",
     };
     Err(SqsError::invalid_value(

@@ -1,7 +1,7 @@
-//! A queue's attributes: names, bounds and defaults, from what a client sets to what it reads.
+//! Queue attributes: their names, validation and defaults.
 //!
-//! What is kept is a map of names to texts, exactly as set; [`QueueAttributes`] is that map together
-//! with what it means. Nothing is kept that was not set.
+//! They are stored as a map of strings, exactly as set, and [`QueueAttributes`] combines that map with the parsed
+//! values. Defaults are not stored.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -21,7 +21,7 @@ use super::redrive::{RedriveAllowPolicy, RedrivePolicy};
 use super::{SqsError, SqsErrorKind};
 
 levada_wire::names! {
-    /// The name of an attribute that can be asked for. `All` is not one.
+    /// The name of a readable queue attribute, excluding `All`.
     QueueAttributeName {
         QueueArn, ApproximateNumberOfMessages, ApproximateNumberOfMessagesNotVisible,
         ApproximateNumberOfMessagesDelayed, CreatedTimestamp, LastModifiedTimestamp, VisibilityTimeout,
@@ -33,20 +33,20 @@ levada_wire::names! {
 
 use QueueAttributeName as Name;
 
-/// Bytes of a queue's policy.
+/// Maximum size of a queue policy.
 const POLICY_BYTES_MAX: usize = 8_192;
-/// Statements in a queue's policy.
+/// Maximum number of statements in a queue policy.
 pub(super) const POLICY_STATEMENTS_MAX: usize = 20;
-/// Actions that one statement of a queue's policy may name.
+/// Maximum number of actions in one policy statement.
 pub(super) const POLICY_ACTIONS_MAX: usize = 7;
 
-/// How long a data key may be used before KMS is asked again, in seconds.
+/// How long a data key may be reused before KMS is called again, in seconds.
 const KMS_REUSE_SECS: RangeInclusive<u32> = 60..=86_400;
 const KMS_REUSE_SECS_DEFAULT: u32 = 300;
 /// `MESSAGE_BYTES_MAX` as the attribute's type.
 const MAXIMUM_MESSAGE_SIZE_BYTES_MAX: u32 = MESSAGE_BYTES_MAX as u32;
 
-/// What deduplication ids are told apart within.
+/// The scope within which deduplication IDs must be unique.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeduplicationScope {
     /// The queue.
@@ -56,7 +56,7 @@ pub enum DeduplicationScope {
     MessageGroup,
 }
 
-/// What the throughput quota of a FIFO queue is for.
+/// The scope of a FIFO queue's throughput quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FifoThroughputLimit {
     /// The queue.
@@ -66,29 +66,29 @@ pub enum FifoThroughputLimit {
     PerMessageGroupId,
 }
 
-/// What validation of a message must know of its queue.
+/// The queue settings that message validation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueFacts {
     /// Whether it is a FIFO queue.
     pub fifo: bool,
-    /// Whether a deduplication id is made from the body where none is given.
+    /// Whether a missing deduplication ID is derived from the body.
     pub content_based_deduplication: bool,
-    /// The longest message, body and attributes.
+    /// The size limit of a message, including its attributes.
     pub maximum_message_size_bytes: u32,
 }
 
-/// What `GetQueueAttributes` counts.
+/// The message counts for `GetQueueAttributes`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueCounts {
     /// Ready to be received.
     pub visible: u64,
-    /// Claimed.
+    /// In flight.
     pub not_visible: u64,
-    /// Not ready yet.
+    /// Delayed, and not yet visible.
     pub delayed: u64,
 }
 
-/// Attributes that a client sets or has set, with what they mean.
+/// A queue's attributes, or a change to them, in raw and parsed form.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct QueueAttributes {
     /// Names and values as they were set. In a change an empty value removes the attribute.
@@ -105,28 +105,28 @@ pub struct QueueAttributes {
     pub visibility_timeout_secs: Option<u32>,
     /// The queue's policy, as set.
     pub policy: Option<String>,
-    /// Where dead letters go.
+    /// The dead-letter queue configuration.
     pub redrive_policy: Option<RedrivePolicy>,
-    /// Which queues may send their dead letters here.
+    /// Which queues may use this one as their dead-letter queue.
     pub redrive_allow_policy: Option<RedriveAllowPolicy>,
-    /// The key that KMS encrypts with.
+    /// The KMS key for encryption.
     pub kms_master_key_id: Option<String>,
     /// 60 to 86,400.
     pub kms_data_key_reuse_period_secs: Option<u32>,
-    /// Encryption with keys of ours.
+    /// Whether SQS-managed encryption (SSE-SQS) is enabled.
     pub sqs_managed_sse_enabled: Option<bool>,
     /// Whether it is a FIFO queue.
     pub fifo_queue: Option<bool>,
-    /// Whether a deduplication id is made from the body where none is given.
+    /// Whether a missing deduplication ID is derived from the body.
     pub content_based_deduplication: Option<bool>,
-    /// What deduplication ids are told apart within.
+    /// The scope within which deduplication IDs must be unique.
     pub deduplication_scope: Option<DeduplicationScope>,
-    /// What the throughput quota is for.
+    /// The scope of the throughput quota.
     pub fifo_throughput_limit: Option<FifoThroughputLimit>,
 }
 
 impl QueueAttributes {
-    /// Attributes of a queue to be made, whose name ends in `.fifo` or does not.
+    /// Parses the attributes of a new queue, given whether its name ends in `.fifo`.
     pub fn for_create(
         attributes: &BTreeMap<String, String>,
         fifo_name: bool,
@@ -139,14 +139,14 @@ impl QueueAttributes {
         }
         let mut read = Self::read(attributes, fifo_name, true)?;
         read.check_together()?;
-        // An empty value at creation is as if it had not been set.
+        // At creation, an empty value counts as unset.
         read.verbatim.retain(|_, value| !value.is_empty());
         read.turn_off_other_encryption();
         Ok(read)
     }
 
-    /// Changes to a queue that is FIFO or is not; [`Self::with`] and [`Self::check_together`] come
-    /// after. One kind of encryption takes the other's place.
+    /// Parses attribute changes, to be applied by [`Self::with`] and checked by [`Self::check_together`]. Enabling one
+    /// kind of encryption disables the other.
     pub fn for_set(attributes: &BTreeMap<String, String>, fifo: bool) -> Result<Self, SqsError> {
         let mut read = Self::read(attributes, fifo, false)?;
         read.check_encryption()?;
@@ -159,7 +159,7 @@ impl QueueAttributes {
         Ok(read)
     }
 
-    /// A key of KMS turns the other encryption off for good: without the key there is none, as recorded of AWS.
+    /// Setting a KMS key disables SSE-SQS. As recorded from AWS, removing the key later does not enable it again.
     fn turn_off_other_encryption(&mut self) {
         if self.kms_master_key_id.is_some() {
             let name = Name::SqsManagedSseEnabled.as_str().to_owned();
@@ -168,13 +168,13 @@ impl QueueAttributes {
         }
     }
 
-    /// Attributes as the catalog keeps them. What cannot be read counts as not set.
+    /// Parses the attributes that are stored in the catalog. Unparsable values count as unset.
     pub fn from_stored<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a String)>) -> Self {
         let mut read = Self::default();
         for (name, value) in attributes {
             let value = match Name::from_name(name) {
                 Some(known) => {
-                    // Validated when it was set; a value that a newer version allows is as good as none.
+                    // The value was validated when it was set. One that only a newer version allows counts as unset.
                     let _ = read.set(known, value);
                     canonical(known, value)
                 }
@@ -208,7 +208,7 @@ impl QueueAttributes {
         Ok(read)
     }
 
-    /// Reads one attribute. Empty texts of those that can be removed leave it unset.
+    /// Parses one attribute. An empty value leaves a removable attribute unset.
     fn set(&mut self, name: Name, value: &str) -> Result<(), SqsError> {
         let number = |bounds: RangeInclusive<u32>| number(name, value, bounds).map(Some);
         let flag = || flag(name, value).map(Some);
@@ -273,7 +273,7 @@ impl QueueAttributes {
         Ok(())
     }
 
-    /// What holds between attributes, of a queue's whole set.
+    /// Checks the constraints between attributes. Call it on a queue's complete set.
     pub fn check_together(&self) -> Result<(), SqsError> {
         self.check_encryption()?;
         let per_group = self.fifo_throughput_limit == Some(FifoThroughputLimit::PerMessageGroupId);
@@ -292,7 +292,7 @@ impl QueueAttributes {
         Ok(())
     }
 
-    /// The whole set of attributes that comes of `changes` to these.
+    /// Returns these attributes with `changes` applied.
     pub fn with(&self, changes: &Self) -> Self {
         let mut verbatim = self.verbatim.clone();
         verbatim.extend(
@@ -305,8 +305,8 @@ impl QueueAttributes {
         Self::from_stored(&verbatim)
     }
 
-    /// The first attribute whose value, in a request to make a queue that exists, is another than the
-    /// queue's. Attributes that the request leaves out do not count.
+    /// Returns the first attribute of a repeated `CreateQueue` request that differs from the existing queue. Omitted
+    /// attributes are ignored.
     pub fn difference_from(&self, existing: &Self) -> Option<&str> {
         self.verbatim.iter().find_map(|(name, value)| {
             let known = Name::from_name(name)?;
@@ -325,7 +325,7 @@ impl QueueAttributes {
         })
     }
 
-    /// What validation of a message must know.
+    /// Returns the settings that message validation depends on.
     pub fn facts(&self) -> QueueFacts {
         QueueFacts {
             fifo: self.fifo_queue == Some(true),
@@ -341,24 +341,24 @@ impl QueueAttributes {
         self.delay_secs.unwrap_or(0)
     }
 
-    /// For how long a message is kept, in seconds.
+    /// The message retention period, in seconds.
     pub fn message_retention_secs(&self) -> u32 {
         self.message_retention_secs
             .unwrap_or(MESSAGE_RETENTION_SECS_DEFAULT)
     }
 
-    /// For how long a receive waits that does not say, in seconds.
+    /// The default wait time of a receive, in seconds.
     pub fn receive_message_wait_time_secs(&self) -> u32 {
         self.receive_message_wait_time_secs.unwrap_or(0)
     }
 
-    /// For how long a received message is hidden, in seconds.
+    /// The default visibility timeout, in seconds.
     pub fn visibility_timeout_secs(&self) -> u32 {
         self.visibility_timeout_secs
             .unwrap_or(VISIBILITY_TIMEOUT_SECS_DEFAULT)
     }
 
-    /// An attribute's value as it is read: as set, else the default; `None` if it has none.
+    /// Returns an attribute's value or its default, or `None` if it has neither.
     fn effective(&self, name: Name) -> Option<String> {
         if let Some(set) = self.verbatim.get(name.as_str()) {
             return Some(set.clone());
@@ -381,7 +381,7 @@ impl QueueAttributes {
         }
     }
 
-    /// What `GetQueueAttributes` answers for `names`.
+    /// Returns the attributes in `names` for `GetQueueAttributes`.
     pub fn describe(
         &self,
         names: &[QueueAttributeName],
@@ -397,7 +397,7 @@ impl QueueAttributes {
             Name::ApproximateNumberOfMessagesDelayed => Some(counts.delayed.to_string()),
             Name::CreatedTimestamp => Some(created.as_secs().to_string()),
             Name::LastModifiedTimestamp => Some(modified.as_secs().to_string()),
-            // Kept, but of no use without a key.
+            // The value stays stored, but is meaningless without a key.
             Name::KmsDataKeyReusePeriodSeconds if self.kms_master_key_id.is_none() => None,
             other => self.effective(other),
         };
@@ -408,7 +408,7 @@ impl QueueAttributes {
     }
 }
 
-/// Whether an attribute can be set at all, on this kind of queue.
+/// Checks that the attribute is settable on this type of queue.
 fn check_settable(name: Name, fifo: bool) -> Result<(), SqsError> {
     let unknown = Err(SqsError::unknown_attribute(name.as_str()));
     match name {
@@ -430,8 +430,8 @@ fn check_settable(name: Name, fifo: bool) -> Result<(), SqsError> {
     }
 }
 
-/// A valid value as it is kept and read: as set, but for what AWS writes in one way however it came. Numbers lose leading
-/// zeros, yes and no are `true` and `false`, a redrive policy counts in a number and a policy has a list of statements.
+/// Normalizes a valid value as AWS does. Numbers lose leading zeros, booleans become `true` or `false`, a redrive
+/// policy's count becomes a number, and a policy's statements become a list. Other values are unchanged.
 fn canonical(name: Name, value: &str) -> String {
     let rewritten = match name {
         Name::DelaySeconds
@@ -452,13 +452,13 @@ fn canonical(name: Name, value: &str) -> String {
     rewritten.unwrap_or_else(|| value.to_owned())
 }
 
-/// Whether attributes of a queue to be made say that it is a FIFO queue.
+/// Whether the attributes of a new queue specify a FIFO queue.
 pub(super) fn asks_for_fifo(attributes: &BTreeMap<String, String>) -> bool {
     let value = attributes.get(Name::FifoQueue.as_str());
     value.and_then(|value| yes_or_no(value)) == Some(true)
 }
 
-/// Digits only: AWS refuses a sign, a space or a fraction.
+/// Parses digits only. AWS rejects a sign, a space or a fraction.
 fn number(name: Name, value: &str, bounds: RangeInclusive<u32>) -> Result<u32, SqsError> {
     let digits = !value.is_empty() && value.bytes().all(|b| b.is_ascii_digit());
     value
@@ -472,7 +472,7 @@ fn flag(name: Name, value: &str) -> Result<bool, SqsError> {
     yes_or_no(value).ok_or_else(|| SqsError::invalid_attribute_value(name.as_str()))
 }
 
-/// A name that no queue, or no FIFO queue, can have.
+/// The error for an invalid queue name or FIFO queue name.
 pub(super) fn invalid_name(fifo: bool) -> SqsError {
     SqsError::invalid_parameter(if fifo {
         "The name of a FIFO queue can only include alphanumeric characters, hyphens, or underscores, must end with .fifo suffix and be 1 to 80 in length."
@@ -481,8 +481,8 @@ pub(super) fn invalid_name(fifo: bool) -> SqsError {
     })
 }
 
-/// A policy must at least be a JSON object with statements, within the quotas of AWS's "Amazon SQS policy quotas"; what it
-/// means is another crate's.
+/// Checks that a policy is a JSON object with statements, within AWS's "Amazon SQS policy quotas". It is evaluated in
+/// another crate.
 fn check_policy(policy: &str) -> Result<(), SqsError> {
     let over = |message: String| Err(SqsError::new(SqsErrorKind::OverLimit, message));
     if policy.len() > POLICY_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! What the three batch actions share: the checks of the entries' number and ids, and failed entries.
+//! Shared code of the three batch actions: checks of the entry count and IDs, and failed entries.
 
 use levada_types::limits::BATCH_ENTRIES_MAX;
 use serde::Serialize;
@@ -9,8 +9,7 @@ pub use levada_wire::batch::BatchResultErrorEntry;
 use levada_wire::batch::{self, BatchFault};
 use levada_wire::protocol::xml::{FlatList, XmlWriter};
 
-/// Checks a batch's entries as a whole: their number and their ids. `shape` is the entries' name in
-/// the Query protocol.
+/// Checks the number of entries and their IDs. `shape` is the entries' name in the Query protocol.
 pub(super) fn check_ids<'a>(
     ids: impl ExactSizeIterator<Item = &'a str> + Clone,
     shape: &str,
@@ -40,8 +39,8 @@ pub(super) fn check_ids<'a>(
     })
 }
 
-/// Parts the entries that pass a check from those that fail it. `check` is told which entry it is,
-/// from 1, as AWS counts them in its wording.
+/// Splits the entries into those that pass `check` and those that fail it. `check` receives the 1-based entry index,
+/// which AWS's error messages use.
 pub(super) fn triage<T>(
     mut entries: Vec<T>,
     id: impl Fn(&T) -> String,
@@ -65,10 +64,10 @@ pub(super) fn write_failed(failed: &[BatchResultErrorEntry], xml: &mut XmlWriter
     xml.flat_list(names, failed, |xml, entry| entry.write(xml));
 }
 
-/// An entry that succeeded, of an action that has no more to say of it.
+/// A successful batch entry that has only an ID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct IdEntry {
-    /// The entry.
+    /// The entry ID.
     pub id: String,
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Shape, SqsError, validate};
 
-/// Stops a move task; what it moved stays moved.
+/// Cancels a move task. Messages that were already moved are not moved back.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CancelMessageMoveTaskRequest {
@@ -29,11 +29,11 @@ impl Shape for CancelMessageMoveTaskRequest {
     }
 }
 
-/// The task was told to stop.
+/// The response to `CancelMessageMoveTask`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CancelMessageMoveTaskResponse {
-    /// How many messages it had moved.
+    /// The number of messages moved so far.
     pub approximate_number_of_messages_moved: u64,
 }
 

@@ -14,16 +14,16 @@ pub struct ChangeMessageVisibilityRequest {
     /// The queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// The claim; see [`super::receipt`].
+    /// The receipt handle; see [`super::receipt`].
     #[serde(default, deserialize_with = "json::text")]
     pub receipt_handle: String,
-    /// In seconds from now.
+    /// The new visibility timeout, in seconds from now.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub visibility_timeout: Option<i64>,
 }
 
 impl ChangeMessageVisibilityRequest {
-    /// In seconds from now, once validated.
+    /// Returns the visibility timeout in seconds. Call it only after validation.
     pub fn visibility_timeout_secs(&self) -> u32 {
         u32::try_from(self.visibility_timeout.unwrap_or(0)).unwrap_or(0)
     }

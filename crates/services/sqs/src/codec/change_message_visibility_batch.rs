@@ -19,22 +19,22 @@ pub struct ChangeMessageVisibilityBatchRequest {
     /// The queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// The claims.
+    /// The changes.
     #[serde(default, deserialize_with = "json::list")]
     pub entries: Vec<ChangeMessageVisibilityBatchRequestEntry>,
 }
 
-/// One claim of a batch.
+/// One change of a batch.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ChangeMessageVisibilityBatchRequestEntry {
-    /// What the answer names it by.
+    /// Identifies the entry in the response.
     #[serde(default, deserialize_with = "json::text")]
     pub id: String,
-    /// The claim; see [`super::receipt`].
+    /// The receipt handle; see [`super::receipt`].
     #[serde(default, deserialize_with = "json::text")]
     pub receipt_handle: String,
-    /// In seconds from now.
+    /// The new visibility timeout, in seconds from now.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub visibility_timeout: Option<i64>,
 }
@@ -42,7 +42,7 @@ pub struct ChangeMessageVisibilityBatchRequestEntry {
 impl JsonStructure for ChangeMessageVisibilityBatchRequestEntry {}
 
 impl ChangeMessageVisibilityBatchRequestEntry {
-    /// Everything that can be said against this entry, the `nth` from 1; it fails alone.
+    /// Validates this entry, whose 1-based index is `nth`. An error fails only this entry.
     fn check(&self, nth: usize) -> Result<(), SqsError> {
         validate::required(&self.receipt_handle, "ReceiptHandle")?;
         match self.visibility_timeout {
@@ -53,7 +53,7 @@ impl ChangeMessageVisibilityBatchRequestEntry {
         }
     }
 
-    /// In seconds from now, once checked.
+    /// Returns the visibility timeout in seconds. Call it only after validation.
     pub fn visibility_timeout_secs(&self) -> u32 {
         u32::try_from(self.visibility_timeout.unwrap_or(0)).unwrap_or(0)
     }
@@ -68,7 +68,7 @@ impl ChangeMessageVisibilityBatchRequestEntry {
 }
 
 impl ChangeMessageVisibilityBatchRequest {
-    /// Parts the entries that can be tried from those that fail alone. `validate` comes first.
+    /// Splits the entries into valid and failed ones. Call `validate` first.
     pub fn triage(
         self,
     ) -> (
@@ -102,13 +102,13 @@ impl Shape for ChangeMessageVisibilityBatchRequest {
     }
 }
 
-/// What became of the claims.
+/// The result of each entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ChangeMessageVisibilityBatchResponse {
-    /// The ids of those that were changed.
+    /// The IDs of the successful entries.
     pub successful: Vec<IdEntry>,
-    /// Those that were not.
+    /// The failed entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<BatchResultErrorEntry>,
 }

@@ -13,23 +13,23 @@ use super::attributes::{asks_for_fifo, invalid_name};
 use super::tag_queue::{check_tags, tags_from_form};
 use super::{QueueAttributes, Shape, SqsError, validate};
 
-/// Makes a queue, or finds the one that has this name and these attributes.
+/// Creates a queue, or returns the existing queue with the same name and attributes.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CreateQueueRequest {
     /// The name.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_name: String,
-    /// As sent; [`Self::queue_attributes`] reads them.
+    /// The raw attributes, which [`Self::queue_attributes`] parses.
     #[serde(default, deserialize_with = "json::text_map")]
     pub attributes: BTreeMap<String, String>,
-    /// The model writes this one name with a small letter.
+    /// The tags. In the API model, this member's name starts in lower case.
     #[serde(default, rename = "tags", deserialize_with = "json::text_map")]
     pub tags: BTreeMap<String, String>,
 }
 
 impl CreateQueueRequest {
-    /// The attributes, read and checked against a queue of this name.
+    /// Parses the attributes and validates them against the queue name.
     pub fn queue_attributes(&self) -> Result<QueueAttributes, SqsError> {
         QueueAttributes::for_create(&self.attributes, self.queue_name.ends_with(".fifo"))
     }
@@ -54,7 +54,7 @@ impl Shape for CreateQueueRequest {
     }
 }
 
-/// The URL.
+/// The response to `CreateQueue`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CreateQueueResponse {

@@ -14,7 +14,7 @@ pub struct DeleteMessageRequest {
     /// The queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// The claim; see [`super::receipt`].
+    /// The receipt handle; see [`super::receipt`].
     #[serde(default, deserialize_with = "json::text")]
     pub receipt_handle: String,
 }

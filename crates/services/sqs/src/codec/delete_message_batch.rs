@@ -19,19 +19,19 @@ pub struct DeleteMessageBatchRequest {
     /// The queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// The claims.
+    /// The messages to delete.
     #[serde(default, deserialize_with = "json::list")]
     pub entries: Vec<DeleteMessageBatchRequestEntry>,
 }
 
-/// One claim of a batch.
+/// One message to delete.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteMessageBatchRequestEntry {
-    /// What the answer names it by.
+    /// Identifies the entry in the response.
     #[serde(default, deserialize_with = "json::text")]
     pub id: String,
-    /// The claim; see [`super::receipt`].
+    /// The receipt handle; see [`super::receipt`].
     #[serde(default, deserialize_with = "json::text")]
     pub receipt_handle: String,
 }
@@ -39,7 +39,7 @@ pub struct DeleteMessageBatchRequestEntry {
 impl JsonStructure for DeleteMessageBatchRequestEntry {}
 
 impl DeleteMessageBatchRequest {
-    /// Parts the entries that can be tried from those that fail alone. `validate` comes first.
+    /// Splits the entries into valid and failed ones. Call `validate` first.
     pub fn triage(
         self,
     ) -> (
@@ -75,13 +75,13 @@ impl Shape for DeleteMessageBatchRequest {
     }
 }
 
-/// What became of the claims.
+/// The result of each entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteMessageBatchResponse {
-    /// The ids of those that were deleted.
+    /// The IDs of the successful entries.
     pub successful: Vec<IdEntry>,
-    /// Those that were not.
+    /// The failed entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<BatchResultErrorEntry>,
 }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::{Shape, SqsError, validate};
 
-/// Deletes a queue and all that is in it.
+/// Deletes a queue and all its messages.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteQueueRequest {

@@ -1,4 +1,4 @@
-//! A received message as functions get it.
+//! Encodes a received message as a record of a Lambda event.
 
 use levada_wire::message::StoredAttribute;
 use levada_wire::protocol::write_text;
@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 
 use super::receive_message::{ReceivedMessage, SystemAttributes, text};
 
-/// A message in the event of a function.
+/// A message in a Lambda event.
 #[derive(Clone, Copy, Debug)]
 pub struct FunctionRecord<'a> {
     /// The message.
@@ -47,7 +47,7 @@ impl Serialize for Attribute<'_> {
 }
 
 impl FunctionRecord<'_> {
-    /// A guess at the bytes that it will have.
+    /// The estimated encoded size, in bytes.
     fn size_hint(&self) -> usize {
         self.message.size_hint() + self.queue_arn.len() + 384
     }

@@ -9,20 +9,20 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::{ATTRIBUTES, QueueAttributeName, Shape, SqsError, validate};
 
-/// Asks for attributes of a queue.
+/// Requests a queue's attributes.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetQueueAttributesRequest {
     /// The queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// As sent; [`Self::names`] reads them.
+    /// The raw names, which [`Self::names`] parses.
     #[serde(default, deserialize_with = "json::texts")]
     pub attribute_names: Vec<String>,
 }
 
 impl GetQueueAttributesRequest {
-    /// The attributes that are asked for, `All` spelt out. None asked for gives none.
+    /// Returns the requested attribute names, with `All` expanded. An empty list selects none.
     pub fn names(&self) -> Result<Vec<QueueAttributeName>, SqsError> {
         let mut names = Vec::new();
         for name in &self.attribute_names {
@@ -61,7 +61,7 @@ impl Shape for GetQueueAttributesRequest {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetQueueAttributesResponse {
-    /// Names and values; left out of the answer if there are none.
+    /// The names and values. Omitted from the response if empty.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "as_map")]
     pub attributes: Vec<(QueueAttributeName, String)>,
 }

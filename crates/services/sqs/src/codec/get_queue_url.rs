@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::attributes::invalid_name;
 use super::{Shape, SqsError};
 
-/// Asks for a queue's URL by its name.
+/// Looks up a queue's URL by its name.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetQueueUrlRequest {
@@ -47,7 +47,7 @@ impl Shape for GetQueueUrlRequest {
     }
 }
 
-/// The URL.
+/// The response to `GetQueueUrl`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetQueueUrlResponse {

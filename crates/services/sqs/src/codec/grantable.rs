@@ -1,11 +1,11 @@
-//! What a queue's policy can open to other accounts, and by which action's name.
+//! The actions that a queue policy can grant to other accounts.
 
 use super::Action;
 
 impl Action {
-    /// The action that a policy allows when it opens this one to another account: a batch goes with what it is many of.
-    /// `None`: only the owner's account may, whatever a policy says. Sources: `AddPermission`, "Limitations of Amazon SQS
-    /// custom policies".
+    /// Returns the action that a policy must allow to grant this one to another account. A batch action maps to its
+    /// single action. `None` means that only the owner's account may call it, regardless of the policy. Sources:
+    /// `AddPermission`, "Limitations of Amazon SQS custom policies".
     pub const fn permission(self) -> Option<Self> {
         match self {
             Self::SendMessage | Self::SendMessageBatch => Some(Self::SendMessage),

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{QUEUE_URLS, Shape, SqsError, validate};
 
-/// Asks which queues use this one for dead letters.
+/// Lists the queues that use this one as their dead-letter queue.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListDeadLetterSourceQueuesRequest {
     /// The dead-letter queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// Where the last page ended; see [`super::paging`].
+    /// The token from the previous page; see [`super::paging`].
     #[serde(default, deserialize_with = "json::opt_text")]
     pub next_token: Option<String>,
     /// 1 to 1000.
@@ -45,10 +45,10 @@ impl Shape for ListDeadLetterSourceQueuesRequest {
 /// A page of source queues.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct ListDeadLetterSourceQueuesResponse {
-    /// Their URLs. The model writes this one name with a small letter, and requires it.
+    /// The queue URLs. In the API model, this member is required and its name starts in lower case.
     #[serde(rename = "queueUrls")]
     pub queue_urls: Vec<String>,
-    /// Set if there are more.
+    /// The token for the next page, if there is one.
     #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
 }

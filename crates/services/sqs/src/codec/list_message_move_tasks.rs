@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 use super::start_message_move_task::parse_arn;
 use super::{Shape, SqsError, validate};
 
-/// Tasks that one answer holds at most, and that AWS remembers of one source.
+/// Maximum number of tasks in a response, which is also how many AWS retains per source.
 const TASKS_MAX: i64 = 10;
 
-/// Asks for the latest move tasks of a source.
+/// Lists the most recent move tasks of a source queue.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListMessageMoveTasksRequest {
     /// The dead-letter queue.
     #[serde(default, deserialize_with = "json::text")]
     pub source_arn: String,
-    /// 1 to 10; 1 if it is left out.
+    /// 1 to 10; the default is 1.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub max_results: Option<i64>,
 }
@@ -31,7 +31,7 @@ impl ListMessageMoveTasksRequest {
         parse_arn(&self.source_arn, "SourceArn")
     }
 
-    /// How many tasks to answer at most.
+    /// The maximum number of tasks to return.
     pub fn tasks_max(&self) -> usize {
         usize::try_from(self.max_results.unwrap_or(1).clamp(1, TASKS_MAX)).unwrap_or(1)
     }
@@ -61,7 +61,7 @@ impl Shape for ListMessageMoveTasksRequest {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListMessageMoveTasksResponse {
-    /// The newest first.
+    /// The tasks, newest first.
     pub results: Vec<MessageMoveTask>,
 }
 
@@ -69,28 +69,28 @@ pub struct ListMessageMoveTasksResponse {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct MessageMoveTask {
-    /// What cancels it; only of a running task.
+    /// The handle for cancellation. Set only for a running task.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub task_handle: Option<String>,
     /// `RUNNING`, `COMPLETED`, `CANCELLING`, `CANCELLED` or `FAILED`.
     pub status: String,
     /// The dead-letter queue.
     pub source_arn: String,
-    /// Where to, if the task was started with it.
+    /// The destination queue, if one was specified.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination_arn: Option<String>,
-    /// The rate, if the task was started with it.
+    /// The rate limit, if one was specified.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_number_of_messages_per_second: Option<u32>,
-    /// Moved so far.
+    /// The number of messages moved so far.
     pub approximate_number_of_messages_moved: u64,
-    /// In the source when the task began.
+    /// The number of messages in the source when the task started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approximate_number_of_messages_to_move: Option<u64>,
     /// Why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_reason: Option<String>,
-    /// In milliseconds since the epoch.
+    /// The start time, in milliseconds since the epoch.
     pub started_timestamp: u64,
 }
 

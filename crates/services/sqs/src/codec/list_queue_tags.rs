@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Shape, SqsError, validate};
 
-/// Asks for a queue's tags.
+/// Lists a queue's tags.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListQueueTagsRequest {
@@ -39,7 +39,7 @@ impl Shape for ListQueueTagsRequest {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListQueueTagsResponse {
-    /// Keys and values; left out of the answer if there are none.
+    /// The keys and values. Omitted from the response if empty.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, String>,
 }

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{QUEUE_URLS, Shape, SqsError, validate};
 
-/// Asks for the caller's queues, by name.
+/// Lists the caller's queues, sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListQueuesRequest {
-    /// Only queues whose names begin so.
+    /// Selects only queues whose names start with this prefix.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub queue_name_prefix: Option<String>,
-    /// Where the last page ended; see [`super::paging`].
+    /// The token from the previous page; see [`super::paging`].
     #[serde(default, deserialize_with = "json::opt_text")]
     pub next_token: Option<String>,
     /// 1 to 1000. Without it there is no next token, and at most 1000 queues.
@@ -41,10 +41,10 @@ impl Shape for ListQueuesRequest {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListQueuesResponse {
-    /// Their URLs; left out of the answer if there are none.
+    /// The queue URLs. Omitted from the response if empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub queue_urls: Vec<String>,
-    /// Set if there are more.
+    /// The token for the next page, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
 }

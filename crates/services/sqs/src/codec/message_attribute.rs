@@ -1,4 +1,4 @@
-//! What SQS says against the attributes of a message.
+//! Validates SQS message attributes.
 
 use levada_types::limits::{MESSAGE_ATTRIBUTE_NAME_LEN_MAX, MESSAGE_ATTRIBUTES_MAX};
 use levada_wire::error::AwsError;
@@ -23,7 +23,7 @@ pub(super) fn map_from_form(form: &Form, key: &str) -> Result<MessageAttributeMa
     Ok(map)
 }
 
-/// Whose attributes they are, in AWS's words.
+/// Whether attributes are user or system attributes, for error messages.
 #[derive(Clone, Copy)]
 enum Owner {
     User,
@@ -64,7 +64,7 @@ pub(super) fn check_system_attributes(attributes: &MessageAttributeMap) -> Resul
         }
         check_value(Owner::System, name, value)?;
         if value.data_type != "String" {
-            // From memory.
+            // Not verified against AWS.
             let message = format!("The type of message system attribute '{name}' must be String.");
             return Err(SqsError::invalid_parameter(message));
         }
@@ -89,7 +89,7 @@ fn check_name(name: &str) -> Result<(), SqsError> {
         .chars()
         .all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '.'))
     {
-        // Documented are A-Z, a-z and 0-9; AWS takes letters of other scripts too.
+        // AWS documents only A-Z, a-z and 0-9, but also accepts other alphabets.
         "Message (user) attribute name can only contain upper and lower score characters, digits, periods, hyphens and underscores."
     } else {
         return Ok(());
@@ -122,7 +122,7 @@ fn check_value(owner: Owner, name: &str, value: &MessageAttributeValue) -> Resul
         ));
     }
     let base = base_type(data_type);
-    // A label of the caller's may follow, but not nothing.
+    // A custom label may follow the dot, but must not be empty.
     if !matches!(base, "String" | "Number" | "Binary") || data_type.ends_with('.') {
         return refuse(format!(
             "The type of message {owner} attribute '{name}' is invalid. You must use only the following supported type prefixes: Binary, Number, String."
@@ -156,7 +156,7 @@ fn check_value(owner: Owner, name: &str, value: &MessageAttributeValue) -> Resul
         ("Number", Some(text)) if !is_number(text) => refuse(format!(
             "Can't cast the value of message {owner} attribute '{name}' to a number."
         )),
-        // From memory.
+        // Not verified against AWS.
         ("String", Some(text)) if !is_message_text(text) => refuse(format!(
             "Invalid characters found in message {owner} attribute '{name}'. Valid unicode characters are {VALID_CHARACTERS}"
         )),

@@ -1,7 +1,7 @@
-//! Amazon SQS, API version 2012-11-05: its 23 actions, errors, and what the gateway keeps in a payload.
+//! Amazon SQS, API version 2012-11-05: its 23 actions, errors, and the stored payload format.
 //!
-//! One file per action holds the request, the response and the validation that needs no queue.
-//! Validation that needs one takes [`QueueFacts`].
+//! Each file has the request, the response and the queue-independent validation of one action. Validation that depends
+//! on the queue takes [`QueueFacts`].
 
 mod add_permission;
 mod attributes;
@@ -102,13 +102,13 @@ use levada_wire::protocol::form::Form;
 use levada_wire::protocol::xml::{FlatList, XmlWriter};
 use levada_wire::protocol::{Encoded, Output, Protocol, encode_output, json};
 
-/// What every request can do.
+/// Decoding and validation of a request type.
 trait Shape: Sized {
-    /// From a form.
+    /// Decodes the request from a form.
     fn from_form(form: &Form) -> Result<Self, AwsError>;
-    /// Everything that can be said without looking at the queue, in AWS's order.
+    /// Runs the checks that do not depend on the queue, in AWS's order.
     fn check(&self) -> Result<(), SqsError>;
-    /// The queue that it is about.
+    /// The request's queue URL, if it has one.
     fn queue(&self) -> Option<&str> {
         None
     }
@@ -123,7 +123,7 @@ const ATTRIBUTES: FlatList = FlatList {
     element: "Attribute",
 };
 
-/// The answer of an action that has no result.
+/// The response of an action that has no result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Empty {}
 
@@ -151,7 +151,7 @@ macro_rules! actions {
         levada_wire::action_names! { $($name,)* }
 
         impl Action {
-            /// As policies name it.
+            /// The action's name in policies.
             pub const fn in_policies(self) -> &'static str {
                 match self { $(Self::$name => concat!("sqs:", stringify!($name)),)* }
             }
@@ -164,53 +164,52 @@ macro_rules! actions {
         }
 
         impl Request {
-            /// From the body of a JSON request.
+            /// Decodes the body of a JSON request.
             pub fn from_json(action: Action, body: &[u8]) -> Result<Self, AwsError> {
                 match action { $(Action::$name => json::from_slice(body).map(Self::$name),)* }
             }
 
-            /// From a form.
+            /// Decodes a form.
             pub fn from_form(action: Action, form: &Form) -> Result<Self, AwsError> {
                 match action { $(Action::$name => $request::from_form(form).map(Self::$name),)* }
             }
 
-            /// The action that it asks for.
+            /// The requested action.
             pub const fn action(&self) -> Action {
                 match self { $(Self::$name(_) => Action::$name,)* }
             }
 
-            /// Everything that can be said against it without looking at the queue, in AWS's order.
+            /// Runs the checks that do not depend on the queue, in AWS's order.
             pub fn validate(&self) -> Result<(), SqsError> {
                 match self { $(Self::$name(r) => r.check(),)* }
             }
 
-            /// The `QueueUrl` of an action that is about a queue, as the client wrote it. Empty if it
-            /// is missing.
+            /// The `QueueUrl` of a queue action, as the client sent it. Empty if it is missing.
             pub fn queue_url(&self) -> Option<&str> {
                 match self { $(Self::$name(r) => r.queue(),)* }
             }
         }
 
         $(impl $request {
-            /// Everything that can be said against it without looking at the queue, in AWS's order.
+            /// Runs the checks that do not depend on the queue, in AWS's order.
             pub fn validate(&self) -> Result<(), SqsError> {
                 self.check()
             }
         })*
 
-        /// An answer.
+        /// A response.
         #[derive(Clone, Debug)]
         pub enum Response {
             $(#[doc = concat!("To `", stringify!($name), "`")] $name($response),)*
         }
 
         impl Response {
-            /// A guess at the bytes of the answer.
+            /// The estimated size of the response, in bytes.
             pub fn size_hint(&self) -> usize {
                 match self { $(Self::$name(r) => r.size_hint(),)* }
             }
 
-            /// Encodes the answer in the protocol that the caller used.
+            /// Encodes the response in the protocol that the caller used.
             pub fn encode(&self, protocol: Protocol, request_id: &str) -> Encoded {
                 match self {
                     $(Self::$name(r) => encode_output(r, protocol, &API, stringify!($name), request_id),)*

@@ -1,5 +1,4 @@
-//! One message on its way in, from `SendMessage` or an entry of `SendMessageBatch`: what both check,
-//! and how it becomes a [`StoredMessage`].
+//! Validates one message of a `SendMessage` or `SendMessageBatch` request, and converts it to a [`StoredMessage`].
 
 use bytes::Bytes;
 use levada_types::limits::DELAY_SECS_MAX;
@@ -38,7 +37,7 @@ impl Outgoing<'_> {
         self.body.len() + self.attributes.iter().map(attribute).sum::<usize>()
     }
 
-    /// Everything that can be said against it without looking at the queue.
+    /// Runs the checks that do not depend on the queue.
     pub fn check(&self) -> Result<(), SqsError> {
         if let Some(delay) = self.delay_seconds
             && !(0..=i64::from(DELAY_SECS_MAX)).contains(&delay)
@@ -56,7 +55,7 @@ impl Outgoing<'_> {
         check_system_attributes(self.system_attributes)
     }
 
-    /// What depends on the queue. `check` comes first.
+    /// Runs the checks that depend on the queue. Call `check` first.
     pub fn check_against(&self, queue: &QueueFacts) -> Result<(), SqsError> {
         if self.size_bytes() > queue.maximum_message_size_bytes as usize {
             return Err(too_long(queue.maximum_message_size_bytes as usize));
@@ -90,7 +89,7 @@ impl Outgoing<'_> {
         self.check_ids_for(queue)
     }
 
-    /// Whether it has the ids that a FIFO queue needs.
+    /// Checks that the message has the IDs that a FIFO queue requires.
     pub(super) fn check_ids_for(&self, queue: &QueueFacts) -> Result<(), SqsError> {
         if !queue.fifo {
             return Ok(());
@@ -116,7 +115,7 @@ impl Outgoing<'_> {
     }
 }
 
-/// A message of which the parts are already checked, as it is kept. `body` is moved, not copied.
+/// Builds the stored form of a validated message. `body` is moved, not copied.
 pub(super) fn into_stored(
     (body, body_md5): (String, Md5),
     attributes: MessageAttributeMap,
@@ -147,7 +146,7 @@ pub(super) fn into_stored(
     }
 }
 
-/// A message is longer than the queue, or the service, allows.
+/// The error for a message that exceeds the size limit of the queue or the service.
 pub(super) fn too_long(limit_bytes: usize) -> SqsError {
     SqsError::invalid_parameter(format!(
         "One or more parameters are invalid. Reason: Message must be shorter than {limit_bytes} bytes."

@@ -1,4 +1,4 @@
-//! Opaque texts that clients hand back: page tokens and task handles; and sequence numbers.
+//! Encodes page tokens, move task handles and sequence numbers.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -10,28 +10,28 @@ use serde::{Deserialize, Serialize};
 
 use super::{SqsError, SqsErrorKind};
 
-/// The last name of the page before; the next begins after it.
+/// Decodes a token to the last name of the previous page.
 pub fn decode_token(token: &str) -> Result<String, SqsError> {
-    // From memory.
+    // Not verified against AWS.
     let invalid = || SqsError::invalid_parameter("Invalid or expired next token.");
     pagination::decode_token(token).ok_or_else(invalid)
 }
 
-/// A message's sequence number in a FIFO queue: 20 digits without a leading zero, rising with its position.
+/// Formats a FIFO sequence number: 20 digits without a leading zero, increasing with the position.
 pub fn sequence_number(position: u64) -> String {
     (18_000_000_000_000_000_000 + u128::from(position)).to_string()
 }
 
-/// What names a move task. On the wire the base64 of a JSON object, as AWS's are.
+/// Identifies a move task. As on AWS, it is encoded as a JSON object in base64.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskHandle {
-    /// The catalog's number of the task; `None` in a handle that names no task of ours.
+    /// The task's number in the catalog; `None` for a handle that Levada did not issue.
     pub task: Option<u64>,
     /// The dead-letter queue.
     pub source: QueueArn,
 }
 
-/// What stands between the halves of a task's number, so that it reads as a UUID, which AWS's ids are.
+/// Separates the two halves of a task number, so that the ID has the form of a UUID, as on AWS.
 const TASK_ID_MIDDLE: &str = "-0000-4000-8000-";
 
 fn task_id(task: u64) -> String {
@@ -39,7 +39,7 @@ fn task_id(task: u64) -> String {
     format!("{high:08x}{TASK_ID_MIDDLE}{low:012x}")
 }
 
-/// The number in an id of ours, or in one as an earlier version wrote it: in digits.
+/// Extracts the task number from an ID. Also accepts the plain digits that earlier versions issued.
 fn task_of(id: &str) -> Option<u64> {
     let Some((high, low)) = id.split_once(TASK_ID_MIDDLE) else {
         return id.parse().ok();
@@ -57,7 +57,7 @@ struct TaskHandleJson {
 }
 
 impl TaskHandle {
-    /// The text for the client.
+    /// Encodes the handle for the client.
     pub fn encode(&self) -> String {
         let json = TaskHandleJson {
             task_id: self.task.map(task_id).unwrap_or_default(),
@@ -66,7 +66,7 @@ impl TaskHandle {
         BASE64_STANDARD.encode(serde_json::to_vec(&json).unwrap_or_default())
     }
 
-    /// From the client's text.
+    /// Decodes a handle from the client.
     pub fn decode(text: &str) -> Result<Self, SqsError> {
         let parse = || {
             let bytes = BASE64_STANDARD.decode(text).ok()?;
@@ -81,7 +81,7 @@ impl TaskHandle {
         })
     }
 
-    /// There is no such task any more, or it is not running.
+    /// The error for a task that no longer exists or is not running.
     pub fn not_running() -> SqsError {
         SqsError::new(SqsErrorKind::ResourceNotFound, "Task does not exist.")
     }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_and_handles_come_back() {
+    fn tokens_and_task_handles_round_trip() {
         assert_eq!(
             decode_token(&encode_token("orders.fifo")).unwrap(),
             "orders.fifo"
@@ -109,7 +109,7 @@ mod tests {
         }
         assert_eq!(task_id(42), "00000000-0000-4000-8000-00000000002a");
         assert_eq!(task_of("42"), Some(42));
-        // A handle of AWS's own form names no task here, but is one.
+        // A handle that AWS issued is well-formed, but identifies no task here.
         let json = br#"{"taskId":"0b1e7f0c-1111-4222-8333-444455556666","sourceArn":"arn:aws:sqs:us-east-1:000000000001:dead"}"#;
         let foreign = TaskHandle::decode(&BASE64_STANDARD.encode(json)).unwrap();
         assert_eq!((foreign.task, foreign.source), (None, handle.source));
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_refused_in_words() {
+    fn invalid_tokens_and_handles_return_errors() {
         for bad in ["!", "a", "_w"] {
             assert_eq!(
                 decode_token(bad).unwrap_err().message,
@@ -141,7 +141,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_decoded_or_refused(text in any::<String>()) {
+        fn decoding_arbitrary_text_does_not_panic(text in any::<String>()) {
             let _ = decode_token(&text);
             let _ = TaskHandle::decode(&text);
         }

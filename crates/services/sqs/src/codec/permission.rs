@@ -1,4 +1,4 @@
-//! A queue's policy as `AddPermission` and `RemovePermission` change it.
+//! Updates a queue's policy for `AddPermission` and `RemovePermission`.
 
 use levada_types::QueueArn;
 use levada_wire::statements::Statements;
@@ -7,7 +7,7 @@ use super::attributes::POLICY_STATEMENTS_MAX;
 use super::{AddPermissionRequest, RemovePermissionRequest, SqsError, SqsErrorKind};
 
 impl AddPermissionRequest {
-    /// The queue's policy with the new statement. `policy` is the one that it has.
+    /// Returns `policy`, the queue's current policy, with the new statement added.
     pub fn add_to(&self, policy: Option<&str>, arn: &QueueArn) -> Result<String, SqsError> {
         let mut statements = match policy {
             Some(text) => parse(text)?,
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_comes_and_goes() {
+    fn statement_is_added_and_removed() {
         let policy = add("a").add_to(None, &arn()).unwrap();
         let expected = json!({
             "Version": "2008-10-17",
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_holds_twenty_statements() {
+    fn policy_is_limited_to_twenty_statements() {
         let mut policy = add("l0").add_to(None, &arn()).unwrap();
         for n in 1..POLICY_STATEMENTS_MAX {
             policy = add(&format!("l{n}")).add_to(Some(&policy), &arn()).unwrap();

@@ -1,26 +1,26 @@
-//! Queue URLs, and every form in which clients give them back: `http://host/<account>/<name>`, and of a queue in another
-//! region than the node's own `http://host/queue/<region>/<account>/<name>`.
+//! Builds queue URLs, and parses all forms that clients send. The form is `http://host/<account>/<name>`, or
+//! `http://host/queue/<region>/<account>/<name>` for a queue outside the node's default region.
 
 use levada_types::{AccountId, QueueName, Region};
 
 use super::{SqsError, SqsErrorKind};
 
-/// Before the region in a URL that has one.
+/// The path prefix of a URL that contains a region.
 const WITH_REGION: &str = "queue/";
 
-/// What a queue's URL names.
+/// The queue that a URL identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
-    /// The region, if the URL says it; else it is the caller's.
+    /// The region in the URL. `None` means the caller's region.
     pub region: Option<Region>,
-    /// Whose queue it is.
+    /// The owner's account.
     pub account: AccountId,
-    /// Its name.
+    /// The queue name.
     pub name: QueueName,
 }
 
-/// The URL of a queue below `base`, which is a scheme and a host, with or without a slash at its end. `region` is the queue's if
-/// it is another than the node's own.
+/// Builds a queue URL. `base` is a scheme and a host, with an optional trailing slash. `region` is set if the queue is
+/// outside the node's default region.
 pub fn build(base: &str, region: Option<&Region>, account: AccountId, name: &QueueName) -> String {
     let base = base.trim_end_matches('/');
     match region {
@@ -29,10 +29,10 @@ pub fn build(base: &str, region: Option<&Region>, account: AccountId, name: &Que
     }
 }
 
-/// The queue of a URL, of its path, or of that without the first slash. The host is not looked at: a cluster has many.
+/// Parses a queue URL or its path, with or without the leading slash. The host is ignored, because a cluster has many.
 pub fn parse(url: &str) -> Result<Named, SqsError> {
     let path = match url.split_once("://") {
-        // With a slash before it where a client asks for the URL as if that were a path.
+        // There is a leading slash if a client uses the whole URL as the request path.
         Some(("http" | "https" | "/http" | "/https", rest)) => {
             let path = rest.split_once('/').map_or("", |(_, path)| path);
             if path.is_empty() {
@@ -53,12 +53,12 @@ pub fn parse(url: &str) -> Result<Named, SqsError> {
     };
     let (account, name) = path.split_once('/').ok_or_else(invalid)?;
     let account = account.parse().map_err(|_| invalid())?;
-    // Programs join URLs, and leave a slash behind.
+    // Clients that join URLs can leave a trailing slash.
     let name = name.trim_end_matches('/');
     if name.contains('/') {
         return Err(invalid());
     }
-    // A name that no queue can have is a queue that does not exist.
+    // An invalid name is reported as a queue that does not exist.
     let name = name.parse().map_err(|_| SqsError::queue_does_not_exist())?;
     Ok(Named {
         region,
@@ -67,8 +67,8 @@ pub fn parse(url: &str) -> Result<Named, SqsError> {
     })
 }
 
-/// The name of a queue that stands where its URL should, as old scripts write it and AWS takes it: one
-/// of the caller's own.
+/// Parses a bare queue name, which old scripts send instead of a URL and AWS accepts. It identifies one of the caller's
+/// queues.
 pub fn bare_name(url: &str) -> Option<QueueName> {
     url.parse().ok()
 }
@@ -85,7 +85,7 @@ pub fn elasticmq_name(url: &str) -> Option<QueueName> {
         .ok()
 }
 
-/// What `url` names is not here.
+/// The `InvalidAddress` error for `url`.
 pub fn invalid_address(url: &str) -> SqsError {
     SqsError::new(
         SqsErrorKind::InvalidAddress,
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_names_the_queue() {
+    fn all_url_forms_identify_the_queue() {
         let account: AccountId = "000000000042".parse().unwrap();
         let name: QueueName = "orders.fifo".parse().unwrap();
         let named = |region: Option<&Region>| Named {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_queue_is_refused() {
+    fn invalid_queue_urls_are_rejected() {
         for bad in [
             "",
             "/",
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_may_stand_for_its_url() {
+    fn bare_name_is_accepted_as_url() {
         let name = |url: &str| bare_name(url).map(|name| name.to_string());
         for own in ["orders", "orders.fifo"] {
             assert_eq!(name(own).as_deref(), Some(own));
@@ -190,7 +190,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_parsed_or_refused(text in any::<String>()) {
+        fn parsing_arbitrary_text_does_not_panic(text in any::<String>()) {
             let _ = parse(&text);
         }
     }

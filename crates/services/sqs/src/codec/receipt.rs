@@ -1,14 +1,15 @@
-//! Receipt handles: what a client holds of a claim.
+//! Receipt handles, which identify a claim to the client.
 //!
 //! ```text
 //! | version 1 | partition u32 | queue u64 | position u64 | generation u32 | CRC32C u32 |
-//! | version 2 | partition u32 | queue u64 | position u64 | generation u32 | mark 8 bytes |
+//! | version 2 | partition u32 | queue u64 | position u64 | generation u32 | MAC 8 bytes |
 //! ```
-//! Big-endian, in URL-safe base64 without padding: 39 or 44 characters. Checksum and mark are of all before them, so that a mistyped or
-//! truncated handle is refused here and never reaches a partition. Only who has the cluster's secret can make a mark.
+//! Big-endian, in URL-safe base64 without padding: 39 or 44 characters. The checksum or MAC covers all
+//! preceding bytes, so a mistyped or truncated handle is rejected here and never reaches a partition. Computing
+//! the MAC requires the cluster's secret.
 //!
-//! A full stop stands for the hyphen, as AWS's handles have none either: its extended client for Python puts hyphens between a
-//! handle and where the message's body is. Both are read.
+//! A period replaces the hyphen. AWS's handles contain no hyphens, and its extended client for Python uses them to
+//! separate a handle from the S3 location of the body. The decoder accepts both characters.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -20,34 +21,34 @@ const VERSION: u8 = 1;
 const MARKED: u8 = 2;
 const BODY_LEN: usize = 1 + 4 + 8 + 8 + 4;
 const LEN: usize = BODY_LEN + 4;
-/// Characters of a handle with a checksum.
+/// The length of a handle with a checksum.
 const HANDLE_LEN: usize = (LEN * 8).div_ceil(6);
-/// Bytes of a mark: nobody can try as many.
+/// The length of the MAC in bytes, enough to prevent guessing.
 pub const MARK_LEN: usize = 8;
 const MARKED_LEN: usize = BODY_LEN + MARK_LEN;
-/// Characters of a handle with a mark.
+/// The length of a handle with a MAC.
 const MARKED_HANDLE_LEN: usize = (MARKED_LEN * 8).div_ceil(6);
 
-/// Makes the mark of some bytes.
+/// A function that computes the MAC of some bytes.
 pub type Mark<'a> = &'a dyn Fn(&[u8]) -> [u8; MARK_LEN];
 
-/// How a handle is told from one that was made up.
+/// How a handle is verified.
 #[derive(Clone, Copy)]
 pub enum Proof<'a> {
-    /// By its checksum: the cluster has no secret yet.
+    /// By its checksum, because the cluster has no secret yet.
     Checksum,
-    /// By its mark.
+    /// By its MAC.
     Mark(Mark<'a>),
-    /// By either: it may be from before the cluster had a secret.
+    /// By either, because the handle may predate the cluster's secret.
     Either(Mark<'a>),
 }
 
-/// The handle of a claim.
+/// Encodes a handle with a checksum.
 pub fn encode(receipt: &Receipt) -> String {
     encode_with_hyphens(receipt).replace('-', ".")
 }
 
-/// The same as version 0.1 reads it, for a cluster in which it may still run.
+/// Like [`encode`], in the format of version 0.1, for a cluster that may still run that version.
 pub fn encode_with_hyphens(receipt: &Receipt) -> String {
     let mut bytes = [0; LEN];
     write(&mut bytes, VERSION, receipt);
@@ -56,7 +57,7 @@ pub fn encode_with_hyphens(receipt: &Receipt) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// The handle of a claim, with a mark.
+/// Encodes a handle with a MAC.
 pub fn encode_marked(receipt: &Receipt, mark: Mark<'_>) -> String {
     let mut bytes = [0; MARKED_LEN];
     write(&mut bytes, MARKED, receipt);
@@ -73,7 +74,7 @@ fn write(bytes: &mut [u8], version: u8, receipt: &Receipt) {
     bytes[21..25].copy_from_slice(&receipt.generation.to_be_bytes());
 }
 
-/// The claim of a handle. The caller checks that it is of the queue that the request names.
+/// Decodes a handle. The caller must check that it belongs to the request's queue.
 pub fn decode(handle: &str, proof: Proof<'_>) -> Result<Receipt, SqsError> {
     parse(handle, proof).ok_or_else(|| SqsError::receipt_handle_is_invalid(handle))
 }
@@ -93,7 +94,7 @@ fn parse(handle: &str, proof: Proof<'_>) -> Option<Receipt> {
     let is_good = match (body[0], proof) {
         (VERSION, Proof::Checksum | Proof::Either(_)) => end == crc32c::crc32c(body).to_be_bytes(),
         (MARKED, Proof::Mark(mark) | Proof::Either(mark)) => {
-            // As long as it takes, however much of it is right.
+            // Compares in constant time.
             let pairs = end.iter().zip(mark(body));
             end.len() == MARK_LEN && pairs.fold(0, |wrong, (a, b)| wrong | (a ^ b)) == 0
         }
@@ -126,15 +127,15 @@ mod tests {
     }
 
     #[test]
-    fn a_handle_is_short_and_safe_in_a_url() {
+    fn handle_is_short_and_url_safe() {
         let handle = encode(&receipt(3, 7, 1 << 40, 2));
         assert_eq!(handle.len(), HANDLE_LEN);
-        // What is in clients' hands must be understood by every later version.
+        // Every later version must accept the handles that clients already hold.
         assert_eq!(handle, "AQAAAAMAAAAAAAAABwAAAQAAAAAAAAAAApzIUEM");
     }
 
     #[test]
-    fn garbage_is_refused_in_words() {
+    fn invalid_handles_return_errors() {
         for bad in [
             "",
             "x",
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_cannot_be_left_out() {
+    fn handle_without_required_mac_is_rejected() {
         let receipt = receipt(3, 7, 9, 2);
         let (marked, plain) = (encode_marked(&receipt, &mark), encode(&receipt));
         assert_eq!(marked.len(), MARKED_HANDLE_LEN);
@@ -180,7 +181,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_handle_comes_back(p in any::<u32>(), q in any::<u64>(), at in any::<u64>(), g in any::<u32>()) {
+        fn handle_round_trips(p in any::<u32>(), q in any::<u64>(), at in any::<u64>(), g in any::<u32>()) {
             let receipt = receipt(p, q, at, g);
             let handle = encode(&receipt);
             prop_assert!(handle.bytes().all(|b| b.is_ascii_alphanumeric() || b"._".contains(&b)));
@@ -189,7 +190,7 @@ mod tests {
         }
 
         #[test]
-        fn one_changed_character_is_noticed(at in any::<u64>(), index in 0..39_usize, c in "[A-Za-z0-9_.]") {
+        fn single_character_change_is_detected(at in any::<u64>(), index in 0..39_usize, c in "[A-Za-z0-9_.]") {
             let handle = encode(&receipt(1, 2, at, 3));
             let mut changed = handle.clone();
             changed.replace_range(index..=index, &c);
@@ -197,7 +198,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_decoded_or_refused(text in any::<String>()) {
+        fn decoding_arbitrary_text_does_not_panic(text in any::<String>()) {
             let _ = decode(&text, Proof::Either(&mark));
         }
     }

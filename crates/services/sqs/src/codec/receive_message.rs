@@ -16,29 +16,29 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::{ATTRIBUTES, Md5, Shape, SqsError, digest, paging, validate};
 
-/// Claims messages.
+/// Receives messages.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ReceiveMessageRequest {
     /// The queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// System attributes to answer; the older name of the next.
+    /// The deprecated form of `message_system_attribute_names`.
     #[serde(default, deserialize_with = "json::texts")]
     pub attribute_names: Vec<String>,
-    /// System attributes to answer.
+    /// The system attributes to return.
     #[serde(default, deserialize_with = "json::texts")]
     pub message_system_attribute_names: Vec<String>,
-    /// Message attributes to answer: names, prefixes such as `a.*`, `All` or `.*`.
+    /// The message attributes to return: names, prefixes such as `a.*`, `All` or `.*`.
     #[serde(default, deserialize_with = "json::many_texts")]
     pub message_attribute_names: Vec<String>,
     /// 1 to 10.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub max_number_of_messages: Option<i64>,
-    /// Instead of the queue's.
+    /// Overrides the queue's visibility timeout.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub visibility_timeout: Option<i64>,
-    /// Instead of the queue's.
+    /// Overrides the queue's wait time.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub wait_time_seconds: Option<i64>,
     /// FIFO: a receive with the same id gets the same messages.
@@ -47,7 +47,7 @@ pub struct ReceiveMessageRequest {
 }
 
 impl ReceiveMessageRequest {
-    /// How many messages to claim at most, once validated.
+    /// The maximum number of messages to receive. Call it only after validation.
     pub fn messages_max(&self) -> u32 {
         self.max_number_of_messages
             .and_then(|n| u32::try_from(n).ok())
@@ -55,22 +55,22 @@ impl ReceiveMessageRequest {
             .clamp(1, RECEIVE_MESSAGES_MAX)
     }
 
-    /// For how long to hide them, if the request says, once validated.
+    /// The requested visibility timeout, if any. Call it only after validation.
     pub fn visibility_timeout_secs(&self) -> Option<u32> {
         self.visibility_timeout.and_then(|n| u32::try_from(n).ok())
     }
 
-    /// For how long to wait, if the request says, once validated.
+    /// The requested wait time, if any. Call it only after validation.
     pub fn wait_time_secs(&self) -> Option<u32> {
         self.wait_time_seconds.and_then(|n| u32::try_from(n).ok())
     }
 
-    /// Which attributes to answer.
+    /// The attributes to return.
     pub fn selection(&self) -> Selection {
         Selection::new(self)
     }
 
-    /// What depends on the queue. Wording from memory.
+    /// Runs the checks that depend on the queue. The messages are not verified against AWS.
     pub fn check_against(&self, fifo: bool) -> Result<(), SqsError> {
         match &self.receive_request_attempt_id {
             Some(id) if !fifo => {
@@ -146,8 +146,8 @@ impl Shape for ReceiveMessageRequest {
     }
 }
 
-/// What a form asks for by the older and the newer list: with both, what both name, if that is anything. So it is recorded of
-/// AWS, whose JSON protocol answers what either names.
+/// Combines the deprecated and the current list of attribute names in a form. If both are set, their intersection
+/// applies unless it is empty. This matches recordings of AWS, whose JSON protocol uses the union instead.
 fn named_by_both(older: Vec<String>, newer: Vec<String>) -> (Vec<String>, Vec<String>) {
     let has = |names: &[String], name: &String| names.iter().any(|n| n == "All" || n == name);
     let both = older.iter().filter(|name| has(&newer, name));
@@ -161,14 +161,14 @@ fn named_by_both(older: Vec<String>, newer: Vec<String>) -> (Vec<String>, Vec<St
 }
 
 levada_wire::names! {
-    /// The name of a message's system attribute. `All` is not one.
+    /// The name of a message system attribute, excluding `All`.
     SystemAttributeName {
         SenderId, SentTimestamp, ApproximateReceiveCount, ApproximateFirstReceiveTimestamp, SequenceNumber,
         MessageDeduplicationId, MessageGroupId, AWSTraceHeader, DeadLetterQueueSourceArn,
     }
 }
 
-/// Which attributes a receive wants.
+/// The attributes that a receive requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
     /// Bit n: the n-th of [`SystemAttributeName::ALL`].
@@ -179,7 +179,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Everything that there is.
+    /// Selects all attributes.
     #[must_use]
     pub fn everything() -> Self {
         Self {
@@ -226,12 +226,12 @@ impl Selection {
     }
 }
 
-/// What a receive knows of a message besides what was stored of it.
+/// The metadata of a received message that is not in its stored payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageFacts {
     /// The message's id.
     pub message_id: String,
-    /// The claim; see [`super::receipt`].
+    /// The receipt handle; see [`super::receipt`].
     pub receipt_handle: String,
     /// When it was sent.
     pub sent_at: Timestamp,
@@ -239,22 +239,22 @@ pub struct MessageFacts {
     pub receive_count: u32,
     /// When it was first received.
     pub first_received_at: Timestamp,
-    /// FIFO: its place in the queue.
+    /// FIFO only: the message's position in the queue.
     pub sequence: Option<u64>,
-    /// The queue that it died in.
+    /// For a dead letter, the ARN of its source queue.
     pub dead_letter_source: Option<String>,
 }
 
-/// The messages that were claimed.
+/// The response to `ReceiveMessage`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ReceiveMessageResponse {
-    /// Left out of the answer if there are none.
+    /// The messages. Omitted from the response if empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<ReceivedMessage>,
 }
 
-/// One message that was claimed.
+/// One received message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReceivedMessage {
     pub(super) message_id: String,
@@ -267,24 +267,24 @@ pub struct ReceivedMessage {
 }
 
 impl ReceivedMessage {
-    /// Its id.
+    /// The message ID.
     pub fn id(&self) -> &str {
         &self.message_id
     }
 
-    /// Its text.
+    /// The message body.
     pub fn body(&self) -> &str {
         text(&self.body)
     }
 
-    /// From what was stored and what the receive knows.
+    /// Builds the message from its stored payload and its metadata.
     pub fn new(stored: StoredMessage, facts: MessageFacts, selection: &Selection) -> Self {
         let attributes = system_attributes(&stored, &facts, selection);
         let md5_of_body = stored.body_digest();
         let sent = stored.attributes.len();
         let mut message_attributes = stored.attributes;
         message_attributes.retain(|a| selection.wants(a));
-        // Clients check the digest against what they were given, not against what was sent.
+        // Clients verify the digest against the attributes that they receive, not all that were sent.
         let md5_of_message_attributes = match Md5::from_slice(&stored.attributes_md5) {
             Some(md5) if message_attributes.len() == sent => Some(md5),
             _ => digest::of_stored_attributes(message_attributes.iter()),
@@ -368,7 +368,7 @@ fn system_attributes(
         .collect()
 }
 
-/// Text that was UTF-8 when it was stored; a checksum below us guards it since.
+/// Converts text that was valid UTF-8 when stored. The storage layer's checksums have protected it since.
 pub(super) fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or("")
 }

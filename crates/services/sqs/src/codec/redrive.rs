@@ -1,7 +1,7 @@
 //! `RedrivePolicy` and `RedriveAllowPolicy`: JSON in a queue's attribute.
 //!
-//! Parsed to be obeyed, but kept and answered as set: Terraform compares what it set with what it reads. Only a count that was
-//! written as a text is read as a number.
+//! The policies are parsed for use, but stored and returned as set, because Terraform compares what it wrote with what
+//! it reads. The one exception is a count given as a string, which is returned as a number.
 
 use levada_types::QueueArn;
 use levada_types::limits::{MAX_RECEIVE_COUNT_MAX, REDRIVE_ALLOW_SOURCES_MAX};
@@ -10,17 +10,18 @@ use serde_json::Value;
 
 use super::SqsError;
 
-/// Where a queue's dead letters go, and when.
+/// A queue's dead-letter queue configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RedrivePolicy {
     /// The dead-letter queue.
     pub dead_letter_target: QueueArn,
-    /// Receives after which a message that becomes visible again is a dead letter, 1 to 1000.
+    /// The number of receives after which a message moves to the dead-letter queue instead of becoming visible again, 1
+    /// to 1000.
     pub max_receive_count: u32,
 }
 
 impl RedrivePolicy {
-    /// From an attribute's value.
+    /// Parses the attribute value.
     pub fn parse(text: &str) -> Result<Self, SqsError> {
         let refuse = |reason: &str| SqsError::invalid_value(text, "RedrivePolicy", reason);
         let Ok(Value::Object(map)) = levada_wire::protocol::tree::from_slice(text.as_bytes())
@@ -74,21 +75,21 @@ impl RedrivePolicy {
         })
     }
 
-    /// The text of a policy whose count is written as a text, with a number; `None` of any other.
+    /// Rewrites a policy whose count is a string, so that it is a number. Returns `None` for any other policy.
     pub(super) fn rewritten(text: &str) -> Option<String> {
         let document: Value = serde_json::from_str(text).ok()?;
         let count = document.get("maxReceiveCount")?.as_str()?;
         let number: u32 = count.parse().ok()?;
-        // Nothing else in a valid one is a text of digits; spaces and the order of keys stay.
+        // A valid policy has no other string of digits. Whitespace and key order are preserved.
         Some(text.replacen(&format!("\"{count}\""), &number.to_string(), 1))
     }
 
-    /// The dead-letter queue is not there.
+    /// The error for a dead-letter queue that does not exist.
     pub fn target_does_not_exist(text: &str) -> SqsError {
         SqsError::invalid_value(text, "RedrivePolicy", "Dead letter target does not exist.")
     }
 
-    /// A FIFO queue's dead letters go to a FIFO queue, a standard queue's to a standard one.
+    /// The error for a dead-letter queue whose type (FIFO or standard) differs from the source's.
     pub fn target_of_other_type(text: &str) -> SqsError {
         SqsError::invalid_value(
             text,
@@ -97,7 +98,8 @@ impl RedrivePolicy {
         )
     }
 
-    /// The dead-letter queue does not let this queue use it. Wording from memory.
+    /// The error for a dead-letter queue whose redrive allow policy excludes the source. The message is not verified
+    /// against AWS.
     pub fn target_forbids(text: &str) -> SqsError {
         let reason =
             "Dead-letter queue does not allow this queue to use it as a dead-letter queue.";
@@ -105,29 +107,29 @@ impl RedrivePolicy {
     }
 }
 
-/// Which queues may use this one for dead letters.
+/// Which queues may use this one as their dead-letter queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RedrivePermission {
-    /// Any.
+    /// All queues.
     #[default]
     AllowAll,
-    /// None.
+    /// No queue.
     DenyAll,
-    /// Those that are named.
+    /// The listed queues.
     ByQueue,
 }
 
-/// Which queues may use this one for dead letters.
+/// Which queues may use this one as their dead-letter queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RedriveAllowPolicy {
-    /// All, none, or some.
+    /// The permission type.
     pub permission: RedrivePermission,
-    /// Which, if some: 1 to 10.
+    /// For `ByQueue`, the 1 to 10 allowed queues.
     pub source_queues: Vec<QueueArn>,
 }
 
 impl RedriveAllowPolicy {
-    /// From an attribute's value.
+    /// Parses the attribute value.
     pub fn parse(text: &str) -> Result<Self, SqsError> {
         let unsupported = || {
             SqsError::invalid_attribute_value_because(
@@ -176,7 +178,7 @@ impl RedriveAllowPolicy {
         })
     }
 
-    /// Whether `queue` may use the queue that has this policy for its dead letters.
+    /// Whether this policy allows `queue` as a source of dead letters.
     pub fn allows(&self, queue: &QueueArn) -> bool {
         match self.permission {
             RedrivePermission::AllowAll => true,

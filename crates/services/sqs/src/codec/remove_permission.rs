@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::{Shape, SqsError, add_permission, validate};
 
-/// Takes the statement of a label from a queue's policy.
+/// Removes the statement with this label from a queue's policy.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RemovePermissionRequest {

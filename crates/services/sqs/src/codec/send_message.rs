@@ -20,7 +20,7 @@ pub struct SendMessageRequest {
     /// The body.
     #[serde(default, deserialize_with = "json::text")]
     pub message_body: String,
-    /// Instead of the queue's.
+    /// Overrides the queue's delay.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub delay_seconds: Option<i64>,
     /// Attributes.
@@ -29,16 +29,16 @@ pub struct SendMessageRequest {
     /// System attributes.
     #[serde(default, deserialize_with = "json::map")]
     pub message_system_attributes: MessageAttributeMap,
-    /// FIFO: what makes it the same as another.
+    /// FIFO only: the deduplication ID.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub message_deduplication_id: Option<String>,
-    /// FIFO: what it is ordered within. Standard: the tenant of a fair queue.
+    /// The ordering group on a FIFO queue, or the fair-queue tenant on a standard queue.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub message_group_id: Option<String>,
 }
 
 impl SendMessageRequest {
-    /// The message in it.
+    /// Returns a view of the message.
     pub fn outgoing(&self) -> Outgoing<'_> {
         Outgoing {
             body: &self.message_body,
@@ -50,12 +50,12 @@ impl SendMessageRequest {
         }
     }
 
-    /// What depends on the queue. `validate` comes first.
+    /// Runs the checks that depend on the queue. Call `validate` first.
     pub fn check_against(&self, queue: &QueueFacts) -> Result<(), SqsError> {
         self.outgoing().check_against(queue)
     }
 
-    /// The message as it is kept. The body is moved, not copied.
+    /// Converts the message to its stored form. The body is moved, not copied.
     pub fn into_stored(self, sender_id: &str) -> StoredMessage {
         let body_md5 = Md5::of(self.message_body.as_bytes());
         outgoing::into_stored(
@@ -93,20 +93,20 @@ impl Shape for SendMessageRequest {
     }
 }
 
-/// The message was sent.
+/// The response to `SendMessage`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SendMessageResponse {
-    /// Of the body.
+    /// The digest of the body.
     #[serde(rename = "MD5OfMessageBody")]
     pub md5_of_message_body: Md5,
-    /// Of the attributes, if it has any.
+    /// The digest of the attributes, if there are any.
     #[serde(
         rename = "MD5OfMessageAttributes",
         skip_serializing_if = "Option::is_none"
     )]
     pub md5_of_message_attributes: Option<Md5>,
-    /// Of the system attributes, if it has any.
+    /// The digest of the system attributes, if there are any.
     #[serde(
         rename = "MD5OfMessageSystemAttributes",
         skip_serializing_if = "Option::is_none"
@@ -114,7 +114,7 @@ pub struct SendMessageResponse {
     pub md5_of_message_system_attributes: Option<Md5>,
     /// The message's id.
     pub message_id: String,
-    /// FIFO: its place; see [`super::paging::sequence_number`].
+    /// FIFO only: the sequence number; see [`super::paging::sequence_number`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence_number: Option<String>,
 }

@@ -34,13 +34,13 @@ pub struct SendMessageBatchRequest {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SendMessageBatchRequestEntry {
-    /// What the answer names it by.
+    /// Identifies the entry in the response.
     #[serde(default, deserialize_with = "json::text")]
     pub id: String,
     /// The body.
     #[serde(default, deserialize_with = "json::text")]
     pub message_body: String,
-    /// Instead of the queue's.
+    /// Overrides the queue's delay.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub delay_seconds: Option<i64>,
     /// Attributes.
@@ -49,10 +49,10 @@ pub struct SendMessageBatchRequestEntry {
     /// System attributes.
     #[serde(default, deserialize_with = "json::map")]
     pub message_system_attributes: MessageAttributeMap,
-    /// FIFO: what makes it the same as another.
+    /// FIFO only: the deduplication ID.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub message_deduplication_id: Option<String>,
-    /// FIFO: what it is ordered within. Standard: the tenant of a fair queue.
+    /// The ordering group on a FIFO queue, or the fair-queue tenant on a standard queue.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub message_group_id: Option<String>,
 }
@@ -60,7 +60,7 @@ pub struct SendMessageBatchRequestEntry {
 impl JsonStructure for SendMessageBatchRequestEntry {}
 
 impl SendMessageBatchRequestEntry {
-    /// The message in it.
+    /// Returns a view of the message.
     pub fn outgoing(&self) -> Outgoing<'_> {
         Outgoing {
             body: &self.message_body,
@@ -72,7 +72,7 @@ impl SendMessageBatchRequestEntry {
         }
     }
 
-    /// Everything that can be said against this message, the `nth` from 1.
+    /// Validates this message, whose 1-based index is `nth`.
     fn check_against(&self, queue: &QueueFacts, nth: usize) -> Result<(), SqsError> {
         validate::required(
             &self.message_body,
@@ -89,7 +89,7 @@ impl SendMessageBatchRequestEntry {
         Md5::of_each(&bodies.collect::<Vec<_>>())
     }
 
-    /// The message as it is kept, and the entry's id. The body is moved, not copied.
+    /// Returns the entry ID and the stored form of the message. The body is moved, not copied.
     pub fn into_stored(self, body_md5: Md5, sender_id: &str) -> (String, StoredMessage) {
         let stored = outgoing::into_stored(
             (self.message_body, body_md5),
@@ -116,8 +116,8 @@ impl SendMessageBatchRequestEntry {
 }
 
 impl SendMessageBatchRequest {
-    /// Parts the messages that can be sent from those that fail alone. On a FIFO queue the request
-    /// fails if one of them lacks a group or a deduplication id. `validate` comes first.
+    /// Splits the entries into valid and failed ones. On a FIFO queue, the whole request fails if an entry lacks a
+    /// group or a deduplication ID. Call `validate` first.
     pub fn triage(
         self,
         queue: &QueueFacts,
@@ -129,7 +129,7 @@ impl SendMessageBatchRequest {
         SqsError,
     > {
         for entry in &self.entries {
-            // Recorded of AWS: in a batch a missing group is an invalid value.
+            // Recorded from AWS: in a batch, a missing group is reported as an invalid value.
             entry
                 .outgoing()
                 .check_ids_for(queue)
@@ -174,13 +174,13 @@ impl Shape for SendMessageBatchRequest {
     }
 }
 
-/// What became of the messages.
+/// The result of each entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SendMessageBatchResponse {
-    /// Those that were sent.
+    /// The successful entries.
     pub successful: Vec<SendMessageBatchResultEntry>,
-    /// Those that were not.
+    /// The failed entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<BatchResultErrorEntry>,
 }
@@ -189,9 +189,9 @@ pub struct SendMessageBatchResponse {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SendMessageBatchResultEntry {
-    /// The entry.
+    /// The entry ID.
     pub id: String,
-    /// As for a single message.
+    /// The same fields as in a `SendMessage` response.
     #[serde(flatten)]
     pub sent: SendMessageResponse,
 }
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_write_the_same_json_as_serde_whatever_members_they_have() {
+    fn custom_json_matches_serde_for_all_member_combinations() {
         let mut batch = SendMessageBatchResponse::default();
         for members in 0..=8 {
             assert_eq!(batch.own_json(), serde_json::to_vec(&batch).ok());

@@ -9,20 +9,20 @@ use serde::Deserialize;
 
 use super::{QueueAttributes, Shape, SqsError, validate};
 
-/// Changes attributes of a queue; those that are not named stay.
+/// Updates a queue's attributes. Omitted attributes are unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SetQueueAttributesRequest {
     /// The queue.
     #[serde(default, deserialize_with = "json::text")]
     pub queue_url: String,
-    /// As sent; [`Self::queue_attributes`] reads them.
+    /// The raw attributes, which [`Self::queue_attributes`] parses.
     #[serde(default, deserialize_with = "json::text_map")]
     pub attributes: BTreeMap<String, String>,
 }
 
 impl SetQueueAttributesRequest {
-    /// The attributes, read and checked against a queue that is FIFO or is not.
+    /// Parses the attributes and validates them against the queue type.
     pub fn queue_attributes(&self, fifo: bool) -> Result<QueueAttributes, SqsError> {
         QueueAttributes::for_set(&self.attributes, fifo)
     }

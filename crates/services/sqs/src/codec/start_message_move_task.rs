@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{Shape, SqsError, validate};
 
-/// Starts moving dead letters back.
+/// Starts a task that moves messages out of a dead-letter queue.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct StartMessageMoveTaskRequest {
     /// The dead-letter queue.
     #[serde(default, deserialize_with = "json::text")]
     pub source_arn: String,
-    /// Where to; without it each message goes back to the queue that it came from.
+    /// The destination. By default, each message returns to its source queue.
     #[serde(default, deserialize_with = "json::opt_text")]
     pub destination_arn: Option<String>,
-    /// 1 to 500; without it as fast as it goes.
+    /// The rate limit, 1 to 500. Unlimited by default.
     #[serde(default, deserialize_with = "json::opt_int")]
     pub max_number_of_messages_per_second: Option<i64>,
 }
@@ -41,12 +41,12 @@ impl StartMessageMoveTaskRequest {
 }
 
 impl StartMessageMoveTaskRequest {
-    /// No queue uses the source for its dead letters.
+    /// The error for a source that is not the dead-letter queue of any queue.
     pub fn source_is_no_dead_letter_queue() -> SqsError {
         SqsError::invalid_parameter("Source queue must be configured as a Dead Letter Queue.")
     }
 
-    /// The source has a task that is running.
+    /// The error for a source that already has a running task.
     pub fn already_running() -> SqsError {
         SqsError::invalid_parameter(
             "There is already a task running. Only one active task is allowed for a source queue arn at a given time.",
@@ -54,7 +54,7 @@ impl StartMessageMoveTaskRequest {
     }
 }
 
-/// A queue's ARN in a parameter.
+/// Parses a queue ARN parameter.
 pub(super) fn parse_arn(arn: &str, parameter: &str) -> Result<QueueArn, SqsError> {
     arn.parse().map_err(|_| {
         let message = format!("You must use this format to specify the {parameter}: arn:<partition>:<service>:<region>:<account-id>:<resource-id>");
@@ -97,11 +97,11 @@ impl Shape for StartMessageMoveTaskRequest {
     }
 }
 
-/// The task was started.
+/// The response to `StartMessageMoveTask`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct StartMessageMoveTaskResponse {
-    /// What cancels it; see [`super::paging::TaskHandle`].
+    /// The handle for cancellation; see [`super::paging::TaskHandle`].
     pub task_handle: String,
 }
 

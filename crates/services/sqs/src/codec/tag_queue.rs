@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::{Shape, SqsError, validate};
 
-/// Adds tags to a queue, over those of the same keys.
+/// Adds tags to a queue, overwriting those with the same keys.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct TagQueueRequest {
@@ -43,14 +43,14 @@ impl Shape for TagQueueRequest {
     }
 }
 
-/// `Tag.1.Key`, `Tag.1.Value`, ...; the model's own name for the list is read as well.
+/// Reads `Tag.1.Key`, `Tag.1.Value`, and so on. Also accepts the list's name in the API model.
 pub(super) fn tags_from_form(form: &Form) -> BTreeMap<String, String> {
     let mut tags = form.text_map("Tags", "Key", "Value");
     tags.extend(form.text_map("Tag", "Key", "Value"));
     tags
 }
 
-/// Each tag's bounds, and that there are no more than a queue may have.
+/// Checks the number of tags, and each key and value.
 pub(super) fn check_tags(tags: &BTreeMap<String, String>, queue: &str) -> Result<(), SqsError> {
     if tags.len() > TAGS_MAX {
         // AWS ends the sentence with the queue's name.
@@ -64,7 +64,7 @@ pub(super) fn check_tags(tags: &BTreeMap<String, String>, queue: &str) -> Result
     Ok(())
 }
 
-/// The queue's name, as far as wording needs it.
+/// Extracts the queue name from a URL, for error messages.
 fn last_segment(url: &str) -> &str {
     url.rsplit('/').next().unwrap_or(url)
 }

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_intact_suffix_is_removed() {
+    fn only_valid_trace_suffix_is_removed() {
         let context = Some(SpanContext {
             trace: [1; 16],
             span: 2,

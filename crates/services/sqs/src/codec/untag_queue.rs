@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::{Shape, SqsError, validate};
 
-/// Takes tags from a queue.
+/// Removes tags from a queue.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct UntagQueueRequest {

@@ -1,4 +1,4 @@
-//! Checks that several actions share, in AWS's wording.
+//! Checks that several actions share, with AWS's error messages.
 
 use std::fmt::Display;
 
@@ -9,7 +9,7 @@ use levada_types::limits::{
 
 use super::SqsError;
 
-/// The queue that a request is about. AWS says of a missing one what it says of an unknown one.
+/// Checks that the queue URL is present. AWS reports a missing URL as an unknown queue.
 pub(super) fn queue_url(url: &str) -> Result<(), SqsError> {
     if url.is_empty() {
         Err(SqsError::queue_does_not_exist())
@@ -18,7 +18,7 @@ pub(super) fn queue_url(url: &str) -> Result<(), SqsError> {
     }
 }
 
-/// A parameter that must not be missing. AWS treats an empty text as missing.
+/// Checks a required parameter. AWS treats an empty string as missing.
 pub(super) fn required(value: &str, name: impl Display) -> Result<(), SqsError> {
     if value.is_empty() {
         Err(SqsError::missing_parameter(&name.to_string()))
@@ -27,12 +27,12 @@ pub(super) fn required(value: &str, name: impl Display) -> Result<(), SqsError> 
     }
 }
 
-/// A visibility timeout in seconds, of a receive.
+/// Checks the visibility timeout of a receive, in seconds.
 pub(super) fn receive_visibility_timeout(seconds: i64) -> Result<(), SqsError> {
     visibility_timeout(seconds, "Must be >= 0 and <= 43200, if provided.")
 }
 
-/// A visibility timeout in seconds, of a change.
+/// Checks the timeout of a visibility change, in seconds.
 pub(super) fn changed_visibility_timeout(seconds: i64) -> Result<(), SqsError> {
     visibility_timeout(
         seconds,
@@ -51,7 +51,7 @@ fn visibility_timeout(seconds: i64, reason: &str) -> Result<(), SqsError> {
     ))
 }
 
-/// A group, deduplication or attempt id: 1 to 128 alphanumeric and punctuation characters of ASCII.
+/// Checks a group, deduplication or attempt ID: 1 to 128 ASCII alphanumeric or punctuation characters.
 pub(super) fn fifo_id(value: &str, name: &str) -> Result<(), SqsError> {
     let ok = (1..=GROUP_ID_LEN_MAX).contains(&value.len())
         && value.bytes().all(|b| b.is_ascii_graphic());
@@ -64,7 +64,7 @@ pub(super) fn fifo_id(value: &str, name: &str) -> Result<(), SqsError> {
     Err(SqsError::invalid_value(value, name, &reason))
 }
 
-/// A page's size. Zero is as good as none.
+/// Checks a page size. Zero counts as unset.
 pub(super) fn max_results(value: Option<i64>) -> Result<(), SqsError> {
     match value {
         Some(n) if !(0..=i64::from(LIST_RESULTS_MAX)).contains(&n) => {
@@ -76,7 +76,7 @@ pub(super) fn max_results(value: Option<i64>) -> Result<(), SqsError> {
     }
 }
 
-/// A tag's key.
+/// Checks a tag key.
 pub(super) fn tag_key(key: &str) -> Result<(), SqsError> {
     if key.is_empty() {
         return Err(SqsError::invalid_parameter(
@@ -99,7 +99,7 @@ pub(super) fn tag_key(key: &str) -> Result<(), SqsError> {
     characters_of_tag(key)
 }
 
-/// A tag's value.
+/// Checks a tag value.
 pub(super) fn tag_value(value: &str) -> Result<(), SqsError> {
     if value.chars().count() > TAG_VALUE_LEN_MAX {
         return Err(SqsError::invalid_parameter(
@@ -109,7 +109,7 @@ pub(super) fn tag_value(value: &str) -> Result<(), SqsError> {
     characters_of_tag(value)
 }
 
-/// Letters, digits, spaces and `_.:/=+-@`, in any script. Wording from memory.
+/// Allows Unicode alphanumeric characters, spaces and `_.:/=+-@`. The message is not verified against AWS.
 fn characters_of_tag(text: &str) -> Result<(), SqsError> {
     if text
         .chars()

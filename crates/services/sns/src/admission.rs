@@ -27,7 +27,8 @@ struct Demand {
     further_copies: usize,
 }
 
-/// There is no `caller` for data that a quota has already admitted.
+/// Checks quotas, and holds back the copies for blocked queues. `caller` is `None` for data that a quota has already
+/// admitted.
 pub(crate) async fn admit(
     host: &Host,
     topic: &Topic,

@@ -1,5 +1,5 @@
-//! The certificates of the nodes' signatures, in the store that all nodes share: a signature of one node can be checked
-//! at any node, also when the first one is gone.
+//! Stores the nodes' signing certificates in the shared store, so that any node can serve the certificate of another,
+//! even after that node is removed.
 
 use bytes::Bytes;
 use levada_broker::{Before, Broker, PutResult, RouteError};
@@ -8,7 +8,7 @@ const KIND: &str = "certificate";
 
 /// Stores a node's certificate for all nodes.
 pub(crate) async fn publish(broker: &Broker, name: &str, pem: String) -> Result<(), RouteError> {
-    // `Changed` means that it is there already: its name is derived from its content.
+    // `Changed` means that the certificate is already stored, because its name is derived from its content.
     match broker
         .put_shared(KIND, name, pem.into(), &Before::Nothing)
         .await?
@@ -18,7 +18,7 @@ pub(crate) async fn publish(broker: &Broker, name: &str, pem: String) -> Result<
     }
 }
 
-/// The certificate of a name, in PEM form.
+/// Returns the named certificate, in PEM form.
 pub(crate) async fn find(broker: &Broker, name: &str) -> Result<Option<Bytes>, RouteError> {
     broker.get_shared(KIND, name).await
 }

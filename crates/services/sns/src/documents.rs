@@ -1,5 +1,5 @@
-//! Signs the documents around published messages when they leave: for queues when a message is received, for endpoints at
-//! an attempt. So a publisher waits for no signature, and what nobody reads costs none.
+//! Signs notification envelopes lazily: for a queue when the message is received, and for an endpoint at each attempt.
+//! Publishers thus never wait for a signature, and unread messages are never signed.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,13 +14,14 @@ use crate::limits::{SIGNATURES_KEPT, SIGNING_CORES_DIVISOR};
 use crate::signer::MessageSigner;
 use crate::signing_load::SigningLoad;
 
-/// The version of a signature and the digest of what is signed.
+/// The signature version, and the digest of the signed text.
 type Key = (u8, [u8; 32]);
 
-/// A signature that is there, or being made by the first who asked for it.
+/// A signature, which the first task that needs it computes.
 type Made = Arc<OnceCell<String>>;
 
-/// Signs documents on blocking threads. A message that went to many queues is signed once for all who receive it here.
+/// Signs envelopes on blocking threads. A message that went to many queues is signed once for all receivers on this
+/// node.
 #[derive(Debug)]
 pub(crate) struct DocumentSigner {
     signer: Arc<dyn MessageSigner>,
@@ -30,7 +31,7 @@ pub(crate) struct DocumentSigner {
     load: Mutex<SigningLoad>,
 }
 
-/// The latest signatures, in two halves: when one is full, the older one is dropped.
+/// A cache of recent signatures in two generations. When the new one is full, the old one is dropped.
 #[derive(Debug, Default)]
 struct Recent {
     new: HashMap<Key, Made>,
@@ -53,12 +54,12 @@ impl Recent {
 }
 
 impl DocumentSigner {
-    /// Signs what is received, for which callers wait: as many at one time as there are cores.
+    /// Creates a signer for `ReceiveMessage`. It uses all cores, because callers are waiting.
     pub(crate) fn for_receivers(signer: Arc<dyn MessageSigner>) -> Self {
         Self::new(signer, cores())
     }
 
-    /// Signs what is sent to endpoints, on some of the cores: the others answer requests.
+    /// Creates a signer for pushed messages. It uses only some cores, and leaves the rest for requests.
     pub(crate) fn for_endpoints(signer: Arc<dyn MessageSigner>) -> Self {
         Self::new(signer, (cores() / SIGNING_CORES_DIVISOR).max(1))
     }
@@ -87,7 +88,7 @@ impl DocumentSigner {
         (self.load().busy_threads(Instant::now()) / self.threads as f64).min(1.0)
     }
 
-    /// Signs a message if its receiver gets a document that has no signature yet. It stays unsigned if that fails.
+    /// Signs a message if it is delivered in an envelope that has no signature yet. On failure, it stays unsigned.
     #[boxed]
     pub(crate) async fn sign(&self, message: &mut StoredMessage) {
         if !message.lacks_signature() {
@@ -132,7 +133,7 @@ impl DocumentSigner {
             self.load().record(Instant::now(), elapsed);
             signature.ok_or(())
         };
-        // What failed is tried again by the next who asks.
+        // After a failure, the next caller retries.
         made.get_or_try_init(make).await.ok().cloned()
     }
 }
@@ -149,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    /// Counts what it signs.
+    /// A signer that counts its calls.
     #[derive(Debug, Default)]
     struct Counting(AtomicUsize);
 
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_message_is_signed_once_for_all_its_queues() {
+    async fn message_is_signed_once_for_all_queues() {
         let counting = Arc::new(Counting::default());
         let signer = DocumentSigner::for_receivers(counting.clone());
         let (mut first, mut second, mut raw) = (message(0, "a"), message(0, "b"), message(0, ""));
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_is_bounded_and_serves_a_lagging_consumer() {
+    fn cache_is_bounded_and_serves_lagging_consumer() {
         let key = |id: usize| -> Key { (1, Sha256::digest(id.to_le_bytes()).into()) };
         let mut recent = Recent::default();
         for id in 0..2 * SIGNATURES_KEPT {

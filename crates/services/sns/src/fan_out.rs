@@ -1,4 +1,5 @@
-//! Continues the stored fan-outs of the partitions that this node leads. Topics take turns, one page at a time.
+//! Continues the stored fan-outs of the partitions that this node leads. Topics are served round-robin, one page at a
+//! time.
 //!
 //! The worker has no state that a successor would need, so it can be cancelled at any point.
 
@@ -15,7 +16,7 @@ use tracing::warn;
 
 use crate::publisher::stored::send_page;
 
-/// The total size of one page's copies.
+/// Maximum total size of one page's copies.
 const PAGE_BYTES_MAX: usize = 32 << 20;
 const CONCURRENT_PAGES_MAX: usize = 8;
 /// While this many queues wait for a push worker, fan-outs slow down, because each such queue takes memory.
@@ -29,9 +30,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct FanOuts<'a> {
     pub(crate) host: &'a Host,
-    /// The subscriptions of one page.
+    /// Maximum number of subscriptions per page.
     pub(crate) page_max: usize,
-    /// Counts copies that queues' policies have refused.
+    /// Counts the copies that queue policies denied.
     pub(crate) refused: &'a AtomicU64,
     /// The delivery queues that wait for a worker.
     pub(crate) waiting: &'a AtomicUsize,

@@ -1,8 +1,8 @@
 //! Filter policies: validates them, and finds the subscriptions of a topic that get a message.
 //!
-//! The policies of a topic's subscriptions are parsed once and kept in an index, in which each message is looked up.
-//! When the topic has changed, the index is updated to the version that is published to, for which only changed
-//! policies are parsed. It is kept as long as the topic's audience is cached, which has a limit.
+//! The policies of a topic's subscriptions are parsed once into an index, in which each message is looked up. When the
+//! topic changes, the index is updated to the version being published to, and only changed policies are parsed again.
+//! The index lives as long as the topic's subscriber list stays in its bounded cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::codec::{
     FilterPolicyScope, MessageAttributeMap, Messages, SubscriptionAttributes, SubscriptionProtocol,
 };
 
-/// The work of comparing a subscription with its previous version, as bytes of a policy.
+/// The cost of comparing a subscription with its previous version, in equivalent policy bytes.
 const SUBSCRIPTION_BYTES: usize = 16;
 
 /// Checks the filter policy among a subscription's attributes, if there is one, as AWS does.
@@ -46,7 +46,7 @@ pub(crate) async fn check(
         .await
 }
 
-/// A topic's audience without the subscriptions that filter this message out.
+/// Returns the subscribers whose filter policies match a message.
 pub(crate) async fn narrowed(
     expressions: &Expressions,
     audience: &Arc<Audience>,
@@ -70,7 +70,8 @@ pub(crate) async fn narrowed(
     }))
 }
 
-/// Like [`narrowed`], without an index. The message has been acknowledged, so a policy that exceeds the work limit passes it.
+/// Like [`narrowed`], without an index. The message is already acknowledged, so a policy that exceeds the work limit
+/// counts as a match.
 pub(crate) async fn narrowed_page(
     expressions: &Expressions,
     page: &Audience,
@@ -110,7 +111,7 @@ pub(crate) async fn narrowed_page(
     page.with_only(matching)
 }
 
-/// The policies of exactly this version of the topic, for reading.
+/// Returns a read lock on the policies of exactly this version of the topic.
 async fn policies_of(
     expressions: &Expressions,
     audience: &Arc<Audience>,
@@ -155,7 +156,7 @@ impl Policies {
         self.version == Some(audience.topic.row.version)
     }
 
-    /// Updates the index to the rows of `audience`, which may also be of an older version.
+    /// Updates the index to the rows of `subscribers`, which may also be an older version.
     fn read(&mut self, audience: &Audience) {
         let mut before = std::mem::take(&mut self.rows).into_iter().peekable();
         for subscription in &audience.subscriptions {
@@ -247,7 +248,7 @@ pub(crate) fn mismatch(
         )
 }
 
-/// A message that nobody publishes: who would get it is asked.
+/// A sample message for testing filter policies. It is never published.
 #[derive(Debug)]
 pub(crate) struct Sample<'a> {
     /// Name, type and value of each attribute.
@@ -256,7 +257,7 @@ pub(crate) struct Sample<'a> {
 }
 
 impl<'a> Sample<'a> {
-    /// A message with attributes as JSON has them: a text, a number, or a list.
+    /// Creates a sample whose attributes are JSON strings, numbers or arrays.
     pub(crate) fn new(attributes: &'a BTreeMap<String, Value>, text: &'a str) -> Self {
         let attribute = |(name, value): (&'a String, &Value)| match value {
             Value::String(text) => (name.as_str(), "String", text.clone()),
@@ -270,7 +271,7 @@ impl<'a> Sample<'a> {
         }
     }
 
-    /// Why a subscription would not receive it.
+    /// Returns the reason why a subscription would not receive the sample.
     pub(crate) fn rejection_by(&self, row: &Row, budget: &Budget) -> Option<Mismatch> {
         if !row.is_confirmed() {
             return Some(Mismatch::general(
@@ -280,10 +281,11 @@ impl<'a> Sample<'a> {
         self.mismatch(&policy_of(row), budget)
     }
 
-    /// Why a draft policy rejects it. `looks_at` is a `FilterPolicyScope`; empty for the attributes.
+    /// Returns the reason why a draft policy rejects the sample. `policy_scope` is a `FilterPolicyScope`; empty means
+    /// message attributes.
     ///
     /// # Errors
-    /// AWS would not take the policy.
+    /// The policy is invalid.
     pub(crate) fn rejection_by_draft(
         &self,
         policy: &str,
@@ -317,8 +319,8 @@ fn filter_attributes(attributes: &MessageAttributeMap) -> Vec<FilterAttribute<'_
         .collect()
 }
 
-/// A subscription's policy. It was validated when it was set. One that only a newer version understands lets everything
-/// pass, as a message too many is better than a lost one.
+/// Parses a subscription's policy, which was validated when it was set. A policy that only a newer version understands
+/// matches everything, because an extra message is better than a lost one.
 fn policy_of(row: &Row) -> FilterPolicy {
     let scope = row.attribute("FilterPolicyScope").unwrap_or_default();
     let scope: FilterScope = scope.parse().unwrap_or_default();

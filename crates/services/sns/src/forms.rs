@@ -1,6 +1,6 @@
-//! The forms of one message: the text that each protocol gets, and what has to be stored for the document around it.
+//! The variants of one message: the text for each protocol, and whether its envelope fields must be stored.
 //!
-//! A form is stored once for all subscriptions that get it. An archive keeps the first form.
+//! A variant is stored once for all subscriptions that receive it. An archive stores the first variant.
 
 use crate::codec::{Messages, SubscriptionProtocol};
 
@@ -13,18 +13,17 @@ pub(crate) enum TextFor<'a> {
     Platform(&'a str),
 }
 
-/// One form of a message.
+/// One variant of a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Form<'m> {
     pub(crate) text: &'m str,
-    /// Whether the text is a platform's own document.
-    pub(crate) is_platforms: bool,
-    /// Whether some subscription needs the fields of the document around the text: at least the message's id and the
-    /// topic.
+    /// Whether the text is a platform-specific JSON payload.
+    pub(crate) is_platform_payload: bool,
+    /// Whether any subscription needs the envelope fields, such as the message ID and the topic.
     pub(crate) has_notification: bool,
 }
 
-/// The forms of a message that some subscription gets.
+/// The variants of a message that are in use.
 #[derive(Debug)]
 pub(crate) struct Forms<'m> {
     messages: &'m Messages<'m>,
@@ -32,7 +31,7 @@ pub(crate) struct Forms<'m> {
 }
 
 impl<'m> Forms<'m> {
-    /// The forms of a message. With `archives`, the form for queues comes first, even if no queue gets it.
+    /// Creates the set. With `archives`, the SQS variant comes first, even if no queue receives it.
     pub(crate) fn new(messages: &'m Messages<'m>, archives: bool) -> Self {
         let mut forms = Self {
             messages,
@@ -45,29 +44,30 @@ impl<'m> Forms<'m> {
         forms
     }
 
-    /// The index of a form in `all`; adds the form if it is not there.
+    /// Returns the index of a variant in `all`, adding it if necessary.
     pub(crate) fn place(&mut self, text_for: TextFor<'_>) -> u32 {
-        let (text, is_platforms) = match text_for {
+        let (text, is_platform_payload) = match text_for {
             TextFor::Protocol(protocol) => (self.messages.for_protocol(protocol), false),
             TextFor::Platform(platform) => self.messages.for_platform(platform),
         };
         // Texts are compared by address: comparing their contents for each of a million subscriptions would be too
         // slow.
-        let is_it =
-            |form: &Form<'_>| std::ptr::eq(form.text, text) && form.is_platforms == is_platforms;
+        let is_it = |form: &Form<'_>| {
+            std::ptr::eq(form.text, text) && form.is_platform_payload == is_platform_payload
+        };
         let at = self.all.iter().position(is_it).unwrap_or_else(|| {
             self.all.push(Form {
                 text,
-                is_platforms,
+                is_platform_payload,
                 has_notification: false,
             });
             self.all.len() - 1
         });
-        // Can't fail: there are no more forms than protocols and platforms.
+        // Cannot fail: there are no more variants than protocols and platforms.
         u32::try_from(at).unwrap_or(0)
     }
 
-    /// Notes whether a subscription that gets a form needs the fields of the document.
+    /// Records whether a subscription that receives variant `at` needs the envelope fields.
     pub(crate) fn need(&mut self, at: u32, notification: bool) {
         if let Some(form) = self.all.get_mut(at as usize) {
             form.has_notification |= notification;
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_kept_once_for_all_who_get_it() {
+    fn subscriptions_with_the_same_text_share_one_variant() {
         let texts = [("default", "d"), ("email", "e"), ("GCM", "{}")];
         let texts = texts.map(|(key, text)| (key.to_owned(), text.to_owned()));
         let messages = Messages::ByProtocol(texts.into());
@@ -94,14 +94,14 @@ mod tests {
         let email = forms.place(TextFor::Protocol(SubscriptionProtocol::Email));
         let phone = forms.place(TextFor::Platform("GCM"));
         assert_eq!((http, email, phone, forms.all.len()), (0, 1, 2, 3));
-        assert!(forms.all[2].is_platforms && !forms.all[1].is_platforms);
+        assert!(forms.all[2].is_platform_payload && !forms.all[1].is_platform_payload);
         forms.need(email, true);
         let needed: Vec<_> = forms.all.iter().map(|f| f.has_notification).collect();
         assert_eq!(needed, [false, true, false]);
     }
 
     #[test]
-    fn an_archive_keeps_what_queues_get_first() {
+    fn archive_stores_sqs_variant_first() {
         let messages = Messages::Same("m");
         let mut forms = Forms::new(&messages, true);
         assert!(forms.all[0].has_notification);

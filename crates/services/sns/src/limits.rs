@@ -1,18 +1,18 @@
-//! The limits of publishing and of replays, with their reasons.
+//! The limits of publishing, replays and delivery, with their rationale.
 
 use std::time::Duration;
 
-/// Attempts at a read-modify-write of a stored value, each of which fails if the value was changed meanwhile.
+/// Maximum attempts of a read-modify-write that conflicts with concurrent updates.
 pub(crate) const CHANGE_ATTEMPTS_MAX: usize = 16;
-/// Attempts at a publish, each of which fails if the topic's subscriptions changed meanwhile. To fail this often in a
-/// row takes a topic that is subscribed to without a pause.
+/// Maximum attempts of a publish that conflicts with subscription changes. Only constant subscription churn can exhaust
+/// them.
 pub(crate) const PUBLISH_ATTEMPTS_MAX: usize = 16;
 /// How large publishes are divided. The simulator uses small values.
 #[derive(Clone, Copy, Debug)]
 pub struct FanOutLimits {
     /// A request that creates more copies (messages times matching subscriptions) is stored first and fanned out afterwards.
     pub direct_copies_max: usize,
-    /// The subscriptions that one command of a fan-out serves. Each takes up to 500 bytes.
+    /// Maximum number of subscriptions in one fan-out command. Each takes up to 500 bytes.
     pub page_subscriptions_max: usize,
 }
 
@@ -27,96 +27,95 @@ impl Default for FanOutLimits {
 
 /// At most 1/`SIGNING_CORES_DIVISOR` of a node's cores sign for endpoints at one time.
 pub(crate) const SIGNING_CORES_DIVISOR: usize = 2;
-/// Limit of signatures that are kept for further receivers of the same messages, of half a KiB each.
-/// Consumers share signatures while they are at most half this many messages apart.
+/// Maximum number of cached signatures, of about 512 bytes each. Consumers share signatures while they are at most half
+/// this many messages apart.
 pub(crate) const SIGNATURES_KEPT: usize = 32_768;
-/// Limit of replays that a node carries out at one time: each reads up to a MiB at once. Others wait.
+/// Maximum number of concurrent replays on a node. Each reads up to 1 MiB at a time.
 pub(crate) const REPLAYS_AT_ONCE_MAX: usize = 32;
 
-/// Limit of messages that one step of a replay reads: one command has a destination for each, of some 200 bytes.
+/// Maximum number of messages in one replay step. Its command has a destination of about 200 bytes for each.
 pub(crate) const REPLAY_STEP_MESSAGES_MAX: usize = 500;
 
-/// Limit of bytes that one step of a replay reads.
+/// Maximum number of bytes that one replay step reads.
 pub(crate) const REPLAY_STEP_BYTES_MAX: usize = 1024 * 1024;
 
-/// With so many items in a partition's outboxes a replay waits for them to be shipped. It is a small part of what they
-/// may hold before publishers are throttled.
+/// A replay pauses while a partition's outboxes have this many items. It is far below the level at which publishers are
+/// throttled.
 pub(crate) const REPLAY_WAITING_ITEMS_MAX: usize = 20_000;
 
-/// Pause before a waiting replay checks again.
+/// How often a blocked replay checks whether it can continue.
 pub(crate) const REPLAY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Pause before a failed step of a replay is tried again.
+/// The delay before a failed replay step is retried.
 pub(crate) const REPLAY_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// How far the publisher's timestamp of a message may be from the partition's, as they are from the clocks of two
-/// nodes.
+/// The maximum assumed skew between a message's publish timestamp and the partition's timestamp, which come from
+/// different nodes.
 pub(crate) const REPLAY_CLOCKS_APART_MS: u64 = 60_000;
 
-/// Delay before an attempt that got no socket is made again.
+/// The retry delay of an attempt that got no socket.
 pub(crate) const SOCKET_BUSY_DELAY: Duration = Duration::from_secs(5);
-/// Time-out of a whole delivery over HTTP: waiting for sockets, fetching or renewing a credential, and the requests.
+/// Timeout of a whole HTTP delivery, including the wait for sockets and the renewal of credentials.
 pub(crate) const REQUESTS_TIME_MAX: Duration = Duration::from_secs(50);
-/// Time-out of any delivery. A mail may take nearly as long, if its server uses all of the time that it has for each
-/// step.
+/// Timeout of any delivery. An email can take nearly this long if the server uses the full timeout of each step.
 pub(crate) const DELIVERY_TIME_MAX: Duration = Duration::from_secs(3_600);
-/// The least time for which an inbox's claims must hold. Claims of messages in flight are renewed, so that no other
-/// worker takes them.
+/// The minimum duration of an inbox's claims. Claims of messages in flight are renewed, so that no other worker takes
+/// them.
 pub(crate) const CLAIM_TIME_MIN: Duration = levada_worker::LEASE;
 /// How often claims are renewed: after a failed renewal there is time for another one.
 pub(crate) const CLAIM_RENEWED_EVERY: Duration = levada_worker::LEASE_RENEWAL;
-/// Least delay before a message that the endpoint may have is sent again, if the receiver can't detect repeats. After
-/// that the delay is as long as the message has been tried for.
+/// The minimum delay before an in-doubt message is resent to a receiver that cannot detect duplicates. Later delays
+/// equal the time since the first attempt.
 pub(crate) const REPEAT_WAIT_MIN: Duration = Duration::from_secs(300);
-/// A message that the endpoint may have is given up after this time: as long as AWS tries mail, text messages and apps.
+/// An in-doubt message is abandoned after this time, which is how long AWS retries email, SMS and mobile push.
 pub(crate) const REPEAT_SPAN_MAX: Duration = Duration::from_secs(6 * 3_600);
-/// Time-outs of the steps of sending a mail, by RFC 5321, section 4.5.3.2. This one is for connecting, all addresses
-/// together.
+/// Timeout for connecting to the mail server, across all its addresses. The SMTP timeouts below follow RFC 5321,
+/// section 4.5.3.2.
 pub(crate) const MAIL_CONNECT_MAX: Duration = Duration::from_secs(30);
-/// For the greeting, and for each command without a time-out of its own.
+/// Timeout of the greeting, and of each command without a specific timeout.
 pub(crate) const MAIL_COMMAND_MAX: Duration = Duration::from_secs(300);
-/// For the answer to DATA.
+/// Timeout of the reply to DATA.
 pub(crate) const MAIL_DATA_MAX: Duration = Duration::from_secs(120);
-/// For sending the text, which is short.
+/// Timeout for sending the message body, which is short.
 pub(crate) const MAIL_TEXT_MAX: Duration = Duration::from_secs(180);
-/// For the answer to the text: with a shorter time-out mails would be sent twice.
+/// Timeout of the reply to the message body. A shorter one would cause duplicate emails.
 pub(crate) const MAIL_END_MAX: Duration = Duration::from_secs(600);
-/// For the answer to QUIT, which does not matter.
+/// Timeout of the reply to QUIT, which is ignored.
 pub(crate) const MAIL_QUIT_MAX: Duration = Duration::from_secs(2);
-/// Limit of platform credentials whose tokens and connections are cached.
+/// Maximum number of platform credentials whose tokens and connections are cached.
 pub(crate) const CREDENTIALS_MAX: usize = 256;
-/// Limit of deliveries in flight for one subscription.
+/// Maximum number of deliveries in flight for one subscription.
 pub(crate) const IN_FLIGHT_MAX: usize = 32;
-/// The same limit while its endpoint is failing.
+/// Maximum number of deliveries in flight to a failing endpoint.
 pub(crate) const IN_FLIGHT_FAILING_MAX: usize = 1;
 /// Failures in a row after which an endpoint counts as failing.
 pub(crate) const FAILURES_TO_FAILING: u32 = 3;
-/// Limit of messages in one claim, which is one command.
+/// Maximum number of messages in one claim, which is one command.
 pub(crate) const CLAIM_MAX: usize = 10;
 /// The first pause between two messages to a failing endpoint; it doubles with each failure.
 pub(crate) const FAILING_PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The longest such pause. A dead endpoint costs one attempt a second, and its recovery is noticed within a second.
 pub(crate) const FAILING_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Pause after a failed request to an inbox.
+/// The delay after a failed inbox request.
 pub(crate) const INBOX_PAUSE: Duration = Duration::from_secs(1);
-/// Attempts to report an outcome to an inbox, which take some ten seconds: enough to find another leader. After them
-/// the message is left to its claim's end, and sent again.
+/// Maximum attempts to report an outcome to an inbox. They take about ten seconds, enough to find a new leader. After
+/// that, the claim expires and the message is resent.
 pub(crate) const SETTLE_TRIES: u32 = 8;
-/// How long deliveries may go on after the node was told to stop.
+/// How long deliveries may continue after shutdown starts.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
-/// Bits of a signing key: as many as in AWS's certificates. Validators in old languages know no elliptic curves.
+/// The size of the RSA signing key, as in AWS's certificates. Older validators do not support elliptic curves.
 pub(crate) const SIGNING_KEY_BITS: usize = 2048;
-/// A self-signed certificate is valid from this long before it was made, for validators whose clocks are late.
+/// How far a self-signed certificate is backdated, for validators whose clocks are behind.
 pub(crate) const CERTIFICATE_BEGUN_BEFORE: Duration = Duration::from_secs(86_400);
-/// It is valid for this long after it was made: it is never renewed, and validators mostly check only the key.
+/// The validity period of the certificate. It is never renewed, and most validators check only the key.
 pub(crate) const CERTIFICATE_GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 86_400);
-/// Limit of bytes in a push message's payload. The highest limit of a served platform is Apple's for calls (5 KiB);
-/// AWS's is 8 KiB, for Baidu.
+/// Maximum size of a push payload. The highest limit of a supported platform is 5 KiB (Apple VoIP); AWS allows 8 KiB,
+/// for Baidu.
 pub(crate) const PUSH_PAYLOAD_BYTES_MAX: usize = 8 * 1024;
-/// A new token for Apple is made after this time: Apple accepts one for an hour, and refuses renewals within twenty
+/// The age at which an APNs token is renewed. Apple accepts a token for an hour, and rejects renewals within twenty
 /// minutes.
 pub(crate) const APNS_TOKEN_AGE_MAX: Duration = Duration::from_secs(40 * 60);
-/// How long before its end an access token is renewed.
+/// How long before its expiry an access token is renewed.
 pub(crate) const ACCESS_TOKEN_MARGIN: Duration = Duration::from_secs(120);
-/// The lifetime of an access token whose response names none.
+/// The lifetime of an access token whose response has no `expires_in`.
 pub(crate) const ACCESS_TOKEN_AGE_DEFAULT: Duration = Duration::from_secs(30 * 60);

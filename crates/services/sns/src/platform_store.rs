@@ -1,7 +1,7 @@
-//! Stores platform applications and their endpoints: attributes by ARN, in the store that all nodes share.
+//! Stores the attributes of platform applications and endpoints in the shared store, by ARN.
 //!
-//! An endpoint's id is derived from its token, so that creating it twice finds it. Push deliveries read from here, and
-//! record here what a platform reported of a phone.
+//! An endpoint's ID is derived from its token, which makes its creation idempotent. Push deliveries read endpoints
+//! here, and store the updates that platforms report.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,12 @@ use crate::limits::CHANGE_ATTEMPTS_MAX;
 /// Attributes as they were set.
 pub(crate) type Attributes = BTreeMap<String, String>;
 
-/// The attribute that switches an application or an endpoint on and off.
+/// The attribute that enables or disables an application or an endpoint.
 pub(crate) const ENABLED: &str = "Enabled";
 /// The attribute of an endpoint that holds its device token.
 pub(crate) const TOKEN: &str = "Token";
 
-/// An endpoint with all that a push delivery needs.
+/// A platform endpoint with the data that a push delivery needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PlatformEndpoint {
     /// Its ARN.
@@ -34,7 +34,7 @@ pub(crate) struct PlatformEndpoint {
     pub(crate) application: BTreeMap<String, String>,
 }
 
-/// What a platform reported of a phone.
+/// An endpoint update that a push platform reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum EndpointNote {
     /// The app was uninstalled.
@@ -105,14 +105,13 @@ pub(crate) enum Changed {
     Done,
     /// Nothing had to be changed.
     Same,
-    /// There is nothing of that name.
+    /// The entry does not exist.
     NotThere,
-    /// There is no more room, or it is too large.
+    /// The store is full, or the value is too large.
     Full,
 }
 
-/// Changes stored attributes, and tries again if they were changed meanwhile. Nothing is written if `edit` changes
-/// nothing.
+/// Updates stored attributes, and retries after a concurrent update. Nothing is written if `edit` changes nothing.
 pub(crate) async fn change(
     broker: &Broker,
     kind: &str,
@@ -150,7 +149,7 @@ pub(crate) fn endpoint_id(application: &PlatformApplicationArn, token: &str, tur
         application_name(application),
     );
     let mut hash = Sha256::new();
-    // Always with `aws`, whatever the region's partition: an id that was given must be found again.
+    // Always uses `aws`, regardless of the region's AWS partition, so that existing IDs remain stable.
     hash.update(format!("arn:aws:sns:{region}:{account}:app/{name}").as_bytes());
     hash.update(turn.to_be_bytes());
     hash.update(token.as_bytes());
@@ -169,7 +168,7 @@ pub(crate) fn is_on(attributes: &Attributes) -> bool {
         .is_none_or(|value| !value.eq_ignore_ascii_case("false"))
 }
 
-/// The endpoint of an ARN with its application; none if either is not there.
+/// Returns an endpoint with its application, or `None` if either does not exist.
 pub(crate) async fn find_platform_endpoint(
     broker: &Broker,
     arn: &PlatformEndpointArn,
@@ -188,7 +187,7 @@ pub(crate) async fn find_platform_endpoint(
     }))
 }
 
-/// Records what a platform reported of a phone, unless the endpoint has got another token meanwhile.
+/// Applies an update that a push platform reported, unless the endpoint's token has changed meanwhile.
 pub(crate) async fn note_platform_endpoint(
     broker: &Broker,
     endpoint: &PlatformEndpoint,
@@ -215,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoints_id_follows_from_its_token() {
+    fn endpoint_id_is_derived_from_token() {
         let arn = "arn:aws:sns:us-east-1:000000000001:app/GCM/shop";
         let shop = PlatformApplicationArn::parse(arn).unwrap();
         let bank = PlatformApplicationArn::parse(&arn.replace("shop", "bank")).unwrap();
@@ -234,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_set_is_on() {
+    fn enabled_defaults_to_true() {
         let with = |value: &str| Attributes::from([(ENABLED.to_owned(), value.to_owned())]);
         assert!(is_on(&Attributes::new()) && is_on(&with("true")));
         assert!(!is_on(&with("false")) && !is_on(&with("False")));

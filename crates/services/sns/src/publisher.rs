@@ -1,5 +1,5 @@
-//! Turns validated messages into what a topic's part stores, and publishes them. Used by the gateway's actions and by
-//! workers of other services.
+//! Converts validated messages to their stored form, and publishes them to a topic partition. Used by the SNS actions
+//! and by workers of other services.
 
 pub(crate) mod stored;
 mod trace;
@@ -27,10 +27,11 @@ use crate::limits::PUBLISH_ATTEMPTS_MAX;
 use crate::topic::attributes_for_publishing;
 use crate::{filters, recipients};
 
-/// `SenderId` of what topics send to queues. AWS has one for each region, of a user of its own; this is one of them.
+/// The `SenderId` of messages that topics send to queues. AWS uses one of its own IAM users per region; this is one of
+/// their IDs.
 pub(crate) const SENDER_ID: &str = "AIDAIT2UOQQY3AUEKVGXU";
 
-/// A validated message, with the id that it keeps in each attempt.
+/// A validated message, whose ID is the same in every attempt.
 #[derive(Debug)]
 pub(crate) struct Message<'a> {
     outgoing: codec::Outgoing<'a>,
@@ -63,8 +64,8 @@ impl<'a> Message<'a> {
         })
     }
 
-    /// The same with an id that follows from its topic and its text: published by itself, and again by whoever takes
-    /// over, it arrives once ([`Broker::publish_once`]).
+    /// Derives the message ID from the topic and the text, so that the message is delivered once even if another node
+    /// publishes it again after a failover ([`Broker::publish_once`]).
     #[must_use]
     pub(crate) fn once(self, topic: u64) -> Self {
         let named = format!("{topic} {}", self.outgoing.message);
@@ -76,7 +77,7 @@ impl<'a> Message<'a> {
     }
 }
 
-/// What becomes of messages, by their number.
+/// The number of copies per outcome.
 #[derive(Default)]
 struct Tally {
     delivered: usize,
@@ -95,15 +96,15 @@ pub(crate) struct Publisher<'a> {
     pub(crate) base_url: &'a str,
     /// The trace header of messages that have none themselves; empty if there is none.
     pub(crate) trace: &'a [u8],
-    /// Who publishes. `None` while a stored message is fanned out.
+    /// The publisher. `None` while a stored message is fanned out.
     pub(crate) caller: Option<&'a Caller>,
-    /// Counts copies that queues' policies have refused.
+    /// Counts the copies that queue policies denied.
     pub(crate) refused: &'a AtomicU64,
 }
 
 impl Publisher<'_> {
-    /// Publishes messages to a topic. Returns a result for each. They go to the subscriptions that the
-    /// topic has when its part takes them: if this node's version of the topic was older, the destinations are found
+    /// Publishes messages to a topic, and returns one result per message. They go to the subscriptions that exist when
+    /// the topic partition accepts them: if this node's version of the topic was stale, the destinations are resolved
     /// again. Beyond `direct_copies_max` copies, a standard topic stores the messages for a fan-out.
     ///
     /// # Errors
@@ -116,7 +117,7 @@ impl Publisher<'_> {
         direct_copies_max: usize,
     ) -> Result<Result<Vec<Published>, AwsError>, PublishError> {
         for _ in 0..PUBLISH_ATTEMPTS_MAX {
-            // Checked first, because loading the audience of a large topic is slow.
+            // Checked first, because loading the subscribers of a large topic is slow.
             if self.broker.unfiltered_subscriptions(topic) * messages.len() > direct_copies_max
                 && let Some(topic) = self.broker.topic(topic)
                 && self.broker.can_defer(&topic)
@@ -217,7 +218,7 @@ impl Publisher<'_> {
         Err(PublishError::Stale)
     }
 
-    /// Counts what was published, and what became of it in queues. What is pushed is counted when it was.
+    /// Updates the metrics for published messages and their queue deliveries. Pushed messages are counted on delivery.
     fn count(&self, topic: &Topic, messages: &[Message<'_>], tally: &Tally) {
         self.host
             .deliveries
@@ -244,7 +245,7 @@ impl Publisher<'_> {
         }
     }
 
-    /// A message with all its destinations and the forms that they need, and the subscriptions that get no copy.
+    /// Resolves a message's destinations and builds their variants. Also returns the subscriptions that get no copy.
     async fn addressed(
         &self,
         audience: &Audience,
@@ -279,7 +280,7 @@ impl Publisher<'_> {
         Ok((copies, found.errors))
     }
 
-    /// A form as it is stored, with the fields of the document around it if some subscription needs them.
+    /// Encodes a variant for storage, with its envelope fields if any subscription needs them.
     fn stored_form(
         &self,
         topic: &Topic,
@@ -316,8 +317,8 @@ impl Publisher<'_> {
             subject: message.outgoing.subject.map(str::to_owned),
             time_ms: message.time_ms,
             base_url: self.base_url.to_owned(),
-            is_platforms: form.is_platforms,
-            // AWS signs no messages of FIFO topics. The others are signed when they leave.
+            is_platforms: form.is_platform_payload,
+            // AWS does not sign the messages of FIFO topics. The others are signed on delivery.
             signature_version: if topic.is_fifo() { 0 } else { version.into() },
             ..StoredNotification::default()
         }

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_of_another_account_is_asked() {
+    fn cross_account_queue_policy_is_evaluated() {
         let theirs = topic("111122223333");
         assert!(!topic_may_send(&access(), &theirs, &queue(1, None)));
         assert!(!topic_may_send(
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_is_kept_for_one_version() {
+    fn verdict_is_cached_per_queue_version() {
         let (theirs, cache) = (topic("111122223333"), VerdictCache::default());
         let open = allowing("{}");
         assert!(cache.may_send(&access(), &theirs, &queue(1, Some(&open)), NOW_MS));
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_depends_on_the_time_is_kept_for_a_second() {
+    fn time_dependent_verdict_is_cached_for_one_second() {
         let theirs = topic("111122223333");
         let cached = |policy: &str| {
             let cache = VerdictCache::default();

@@ -1,5 +1,4 @@
-//! Finds the queues that a published message goes to. What that takes of a subscription is parsed once for each version
-//! of it.
+//! Resolves the queues that receive a published message. Each version of a subscription is parsed only once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,19 +32,19 @@ enum Target {
     Pushed(QueueId),
 }
 
-/// What publishing needs of a subscription.
+/// The parsed subscription data that publishing needs.
 #[derive(Debug)]
 struct Recipient {
     /// None if its protocol is not supported.
     target: Option<Target>,
     protocol: SubscriptionProtocol,
-    /// The platform, if the endpoint is a platform's.
+    /// The platform, for a platform endpoint.
     platform: Option<Box<str>>,
     dead_letters: Option<QueueKey>,
-    /// What the policies of queues  have answered.
+    /// The cached verdicts of the queues' policies.
     queue_policy: VerdictCache,
     dead_letters_policy: VerdictCache,
-    /// Appended to the message, makes it the document that this subscription gets; empty for raw delivery.
+    /// The suffix that turns the stored message into this subscription's envelope; empty for raw delivery.
     suffix: Bytes,
 }
 
@@ -86,7 +85,7 @@ impl Recipient {
         self.suffix.is_empty()
     }
 
-    /// As documented: with raw delivery, a message of more attributes than a queue takes cannot be delivered.
+    /// Whether the message can be delivered. As documented, a raw message must not exceed the SQS attribute limit.
     const fn fits(&self, attributes: usize) -> bool {
         !self.is_raw() || attributes <= MESSAGE_ATTRIBUTES_MAX
     }
@@ -103,8 +102,8 @@ fn key_of(arn: QueueArn) -> QueueKey {
     (arn.account, arn.region, arn.name)
 }
 
-/// The destinations of a message with so many attributes. The forms that they need are added to `forms`. If a
-/// subscription's queue is gone, or its policy does not let the topic send, its dead-letter queue gets the message.
+/// Resolves the destinations of a message that has `attributes` attributes, and adds their variants to `variants`. If a
+/// subscribed queue was deleted or its policy denies the topic, the subscription's dead-letter queue gets the message.
 pub(crate) async fn of(
     host: &Host,
     audience: &Audience,
@@ -113,7 +112,7 @@ pub(crate) async fn of(
 ) -> Result<Found, RouteError> {
     let mut found = find(host, audience, attributes, forms).await;
     if found.missing + found.refused > 0 {
-        // Before a queue counts as missing or closed, this node's catalog must have caught up.
+        // The local catalog must be current before a queue counts as missing or denied.
         host.broker().catch_up_catalog().await?;
         found = find(host, audience, attributes, forms).await;
     }
@@ -151,19 +150,19 @@ Ok(_) if fits => ErrorKind::NotFound.error(format!("{endpoint} does not exist. C
 Ok(_) => ErrorKind::Invalid.error(format!("A raw message can have at most {MESSAGE_ATTRIBUTES_MAX} attributes. Remove some, or disable RawMessageDelivery.")), }
 }
 
-/// The destinations that were found in this node's copy of the catalog.
+/// The destinations that were resolved from the local catalog.
 #[derive(Default)]
 pub(crate) struct Found {
     pub(crate) destinations: Vec<Destination>,
     /// Number of subscriptions whose queues do not exist.
     missing: u64,
-    /// Number of subscriptions whose queues' policies refuse the topic.
+    /// Number of subscriptions whose queue policies deny the topic.
     pub(crate) refused: u64,
-    /// Number of subscriptions whose own queues get the message at once.
+    /// Number of subscriptions whose queues get the message immediately.
     pub(crate) delivered: usize,
-    /// Number of subscriptions whose own queues don't get it.
+    /// Number of subscriptions whose queues do not get the message.
     pub(crate) failed: usize,
-    /// Of these, how many have dead letters that do.
+    /// Number of failed subscriptions whose dead-letter queues get the message.
     pub(crate) redriven: usize,
     /// The indexes of the subscriptions whose queues get no copy, and whether the message would fit.
     pub(crate) errors: BTreeMap<usize, bool>,
@@ -221,7 +220,8 @@ async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut F
     found
 }
 
-/// The queue that gets an SQS subscription's copy of a message with so many attributes: its own, or its dead-letter queue.
+/// Returns the queue for an SQS subscription's copy of a message that has `attributes` attributes: the subscribed
+/// queue, or the dead-letter queue.
 pub(crate) fn queue_of(
     host: &Host,
     topic: &Topic,
@@ -241,8 +241,8 @@ pub(crate) fn queue_of(
     .or_else(|| dead_letters(host, topic, &recipient))
 }
 
-/// The subscription's dead-letter queue, if it takes the message. A FIFO queue takes only messages of FIFO topics, as
-/// it needs their groups.
+/// Returns the subscription's dead-letter queue, if it accepts the message. A FIFO queue accepts only messages of FIFO
+/// topics, because it requires a group.
 fn dead_letters(host: &Host, topic: &Topic, recipient: &Recipient) -> Option<Arc<Queue>> {
     let queue = host
         .broker()

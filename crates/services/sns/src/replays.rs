@@ -1,9 +1,9 @@
-//! Replays: the node that leads a FIFO topic's part delivers the topic's archive to one of its subscriptions again.
+//! Replays: the leader of a FIFO topic's partition redelivers the topic's archive to one of its subscriptions.
 //!
-//! The catalog has the replays, the topic's part how far each has come. So the next leader continues where this one
-//! stopped, and a step that two nodes propose is applied once. What is published during a replay is not delivered to
-//! the subscription directly: the replay reaches it in the archive, and delivers it whatever the replay policy says.
-//! The replay is done when nothing is left. Removing a replay policy is a replay of only what is published meanwhile.
+//! The catalog stores the replays, and the topic partition stores their progress. A new leader thus continues where the
+//! previous one stopped, and a step that two nodes propose is applied once. Messages published during a replay are not
+//! delivered directly: the replay reaches them in the archive, and delivers them regardless of the replay policy. It is
+//! done when no messages remain. Removing a replay policy starts a replay of only those newer messages.
 
 use std::sync::Arc;
 
@@ -26,13 +26,13 @@ use crate::limits::{
 };
 use crate::{filters, recipients};
 
-/// Carries out the replays of the topics whose parts this node leads. Runs until it is dropped.
+/// Runs the replays of the topics whose partitions this node leads, until it is dropped.
 pub(crate) async fn carry_out_replays(host: Arc<Host>) {
     let broker = host.broker().clone();
     let mut watch = broker.watch_replays();
     let mut replays = Supervisor::new(&broker, "archive-replay");
     loop {
-        // Before the round, so that a change during it is not missed.
+        // Marked before the iteration, so that a concurrent change is not missed.
         watch.mark_seen();
         for row in broker.replays_due() {
             if replays.handles().len() >= REPLAYS_AT_ONCE_MAX {
@@ -54,7 +54,7 @@ pub(crate) async fn carry_out_replays(host: Arc<Host>) {
     }
 }
 
-/// When a message of an archive was published, by the timestamp that its subscribers see.
+/// Returns the publish time of an archived message, as its subscribers see it.
 pub(crate) fn published_at(record: &Record) -> Timestamp {
     let stored = StoredMessage::from_payload(record.payload.clone());
     stored.map_or(Timestamp::from_millis(record.sent_at), |stored| {
@@ -68,20 +68,20 @@ fn time_of(stored: &StoredMessage, record: &Record) -> Timestamp {
     Timestamp::from_millis(time_ms)
 }
 
-/// The replay policy in a subscription's row; None if the replay has ended or is to end.
+/// Returns the replay policy in a subscription's row, or `None` if it was removed.
 fn replay_policy_of(row: &Row) -> Option<ReplayPolicy> {
     SubscriptionAttributes::from_stored(&row.to_row().attributes).replay_policy
 }
 
 /// The result of one step of a replay.
 enum Step {
-    /// It was applied, and there is more to do.
+    /// The step was applied, and messages remain.
     Taken,
-    /// Nothing can be done now.
+    /// The replay cannot advance now.
     Waits,
     /// Everything was delivered.
     Done,
-    /// This node does not have to carry out the replay any more.
+    /// The replay was removed or replaced, or this node is no longer the leader.
     Over,
 }
 
@@ -108,8 +108,7 @@ impl Replaying {
                 Ok(Step::Done) => {
                     return debug!(topic, subscription, replay, "archive replay finished");
                 }
-                // Pauses, as the catalog may list the replay for a moment longer, and it would be started again at
-                // once.
+                // The catalog may still list the replay briefly, so pause to avoid an immediate restart.
                 Ok(Step::Over) => return sleep(REPLAY_PAUSE).await,
                 Err(error) => {
                     warn!(%error, topic, subscription, "an archive replay step failed; retrying");
@@ -119,8 +118,7 @@ impl Replaying {
         }
     }
 
-    /// Makes one step. Everything that may have changed is looked up each time: the subscription with its policies, and
-    /// how far the replay has come.
+    /// Runs one step. It reloads the subscription, its policies and the replay's progress, which may all have changed.
     async fn step(&self) -> Result<Step, RouteError> {
         let Some(audience) = self.broker.audience(self.topic) else {
             return Ok(Step::Over);
@@ -164,15 +162,15 @@ impl Replaying {
         })
     }
 
-    /// The first step, which sets where the replay begins.
+    /// Builds the first step, which sets the replay's start position.
     async fn beginning(
         &self,
         audience: &Audience,
         policy: Option<ReplayPolicy>,
     ) -> Result<Replay, RouteError> {
         let begin_at = match policy {
-            // Without a policy only what was held back since the replay began is delivered, and what is published from
-            // now on.
+            // Without a policy, only messages that were held back since the replay started, and newer ones, are
+            // delivered.
             None => u64::MAX,
             Some(policy) => {
                 let from_ms = policy.starting_point.as_millis();
@@ -246,18 +244,18 @@ impl Replaying {
     }
 }
 
-/// A message that is delivered.
+/// A message that is selected for delivery.
 #[derive(Debug, PartialEq)]
 struct Message<'a> {
     position: u64,
     group: &'a str,
-    /// Number of its attributes.
+    /// The number of attributes.
     attributes: usize,
-    /// It was published before the replay began.
+    /// Whether the message was published before the replay started.
     is_replayed: bool,
 }
 
-/// What is delivered of the messages that were read.
+/// The messages that are selected for delivery from one read.
 #[derive(Debug, PartialEq)]
 struct Chosen<'a> {
     messages: Vec<Message<'a>>,
@@ -275,7 +273,7 @@ fn chosen<'a>(
     for (record, passes) in read.records.iter().zip(passing) {
         let is_replayed = record.position < known.live_from;
         if is_replayed && policy.is_none_or(|policy| ends_before(policy, record)) {
-            // The rest of the archive is not wanted: the replay goes on with what was published since it began.
+            // The rest of the archive is out of range, so skip to the messages published since the replay started.
             let through = known.live_from - 1;
             return Chosen { messages, through };
         }
@@ -303,7 +301,7 @@ fn chosen<'a>(
     Chosen { messages, through }
 }
 
-/// Whether a message reached its part so late that it and all later ones are beyond the policy's end.
+/// Whether a message reached the topic partition so late that it and all later ones are past the policy's end.
 fn ends_before(policy: ReplayPolicy, record: &Record) -> bool {
     policy.ending_point.is_some_and(|end| {
         let end_ms = end.as_millis().saturating_add(REPLAY_CLOCKS_APART_MS);
@@ -311,8 +309,8 @@ fn ends_before(policy: ReplayPolicy, record: &Record) -> bool {
     })
 }
 
-/// The destinations of a subscription's messages, each looked up once: for messages that a queue takes with their
-/// attributes, and for those with too many.
+/// Caches a subscription's two possible destinations: for messages within the SQS attribute limit, and for those beyond
+/// it.
 #[derive(Default)]
 struct DestinationCache([Option<Option<Destination>>; 2]);
 
@@ -327,7 +325,7 @@ impl DestinationCache {
         if let Some(known) = cached {
             return Ok(known.clone());
         }
-        // An archive keeps the form that queues get. The text does not matter for the destination.
+        // An archive stores the SQS variant. The text does not affect the destination.
         let any_text = Messages::Same("");
         let mut forms = Forms::new(&any_text, true);
         let found = recipients::of(host, only, attributes, &mut forms).await?;
@@ -418,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_those_that_subscribers_are_told() {
+    fn replay_range_uses_publish_timestamps() {
         assert_eq!(positions(policy(4, None), 9, ""), (vec![4, 5, 6, 7, 8], 8));
         assert_eq!(positions(policy(4, Some(6)), 9, ""), (vec![4, 5, 6], 8));
         assert_eq!(
@@ -433,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_published_meanwhile_comes_whatever_the_policy_says() {
+    fn messages_published_during_replay_ignore_replay_range() {
         assert_eq!(positions(policy(4, Some(5)), 7, ""), (vec![4, 5, 7, 8], 8));
         assert_eq!(positions(policy(8, None), 7, ""), (vec![7, 8], 8));
         let even = r#"{"kind": ["even"]}"#;
@@ -441,8 +439,8 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_end_the_archive_is_not_read_further() {
-        // The policy ends before the first message, by more than two clocks may differ.
+    fn archive_is_skipped_past_the_ending_point() {
+        // The policy ends before the first message by more than the assumed clock skew.
         let mut long_over = policy(0, Some(1)).unwrap();
         let known = ReplayOutcome {
             live_from: 700,

@@ -4,8 +4,8 @@ use crate::codec::Signature;
 
 /// Signs messages to subscribers.
 pub trait MessageSigner: std::fmt::Debug + Send + Sync {
-    /// The signature of a text in base64, by version 1 (SHA1withRSA) or 2 (SHA256withRSA); none if it could not be
-    /// made.
+    /// Signs a text with version 1 (SHA1withRSA) or 2 (SHA256withRSA). Returns the signature in base64, or `None` on
+    /// failure.
     fn sign(&self, text: &str, version: u8) -> Option<String>;
 
     /// The file's name in the certificate's URL: `SimpleNotificationService-<id>.pem`.
@@ -27,7 +27,7 @@ pub(crate) struct Signed {
 }
 
 impl Signed {
-    /// The signature as it stands in a document.
+    /// Returns the signature fields of an envelope.
     pub(crate) fn signature(&self) -> Signature<'_> {
         Signature {
             version: self.version,

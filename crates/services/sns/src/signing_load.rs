@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_average_follows_sustained_load_and_decays() {
+    fn average_follows_sustained_load_and_decays() {
         let (mut load, mut now) = (SigningLoad::default(), Instant::now());
         for count in 0..6_000 {
             now += Duration::from_millis(10);

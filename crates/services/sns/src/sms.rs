@@ -1,5 +1,4 @@
-//! The settings of an account's text messages, in the store that all nodes share, and the sender that a text message
-//! shows.
+//! Reads an account's SMS settings from the shared store, and selects the sender ID of a message.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +10,9 @@ use crate::platform_store::{self, Attributes};
 
 /// The kind under which the settings are stored, by account and region.
 pub(crate) const KIND: &str = "sms";
-/// The attribute of a message that names its sender.
+/// The message attribute with the sender ID.
 const SENDER_ATTRIBUTE: &str = "AWS.SNS.SMS.SenderID";
-/// The setting that names the sender of messages which name none.
+/// The setting with the default sender ID.
 const SENDER_SETTING: &str = "DefaultSenderID";
 
 /// The name under which an account's settings for a region are stored.
@@ -31,7 +30,7 @@ pub(crate) async fn settings(
     found.map_or(Ok(BTreeMap::new()), |value| platform_store::read(&value))
 }
 
-/// The sender that a text message shows: the one that the message names, else the account's default.
+/// Returns the message's sender ID, or else the account's default.
 pub(crate) async fn text_sender(
     broker: &Broker,
     account: AccountId,

@@ -1,5 +1,5 @@
-//! The ARNs of subscriptions. An ARN ends in a UUID that contains the number of the subscription's row, so that the row
-//! is found without an index, and a hash, so that nobody can derive the UUIDs of other subscriptions from one.
+//! Subscription ARNs. An ARN ends in a UUID that contains the subscription's row number, so that no index is needed,
+//! and a hash, so that one UUID does not reveal others.
 
 use levada_broker::Topic;
 use levada_engine::Subscription;
@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::codec::SubscriptionArn;
 
-/// The bits of a number that fit into a UUID, beside its variant.
+/// The bits available for the row number, next to the UUID's variant.
 const NUMBER_BITS: u32 = 62;
 
 /// A subscription's ARN.
@@ -22,8 +22,8 @@ pub(crate) fn written(topic: &Topic, number: u64, created_at_ms: u64) -> String 
     format!("{}:{}", topic.arn(), id.text())
 }
 
-/// The number in a subscription's ARN. The ARN may be made up: the caller must compare it with the ARN of the row that
-/// is found.
+/// Extracts the row number from a subscription ARN. The ARN may be forged, so the caller must compare it with the ARN
+/// of that row.
 pub(crate) fn number_of(arn: &SubscriptionArn) -> Option<u64> {
     let digits: String = arn.id.chars().filter(|c| *c != '-').collect();
     let bits = u128::from_str_radix(&digits, 16).ok()?;
@@ -49,7 +49,7 @@ fn uuid_of(topic: u64, number: u64, created_at_ms: u64) -> Uuid {
     Uuid(bytes)
 }
 
-/// Mixes a number with a hash. Applied twice it gives back the number.
+/// XORs a number with a hash, and is thus its own inverse.
 const fn mixed(number: u64, with: u64) -> u64 {
     (number ^ with) & (u64::MAX >> (64 - NUMBER_BITS))
 }
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_comes_back_from_its_uuid() {
+    fn row_number_round_trips_through_uuid() {
         for number in [1, 77, u64::MAX >> 2] {
             let id = uuid_of(5, number, 1_700_000_000_000);
             let text = format!("arn:aws:sns:us-east-1:000000000001:t:{}", id.text());

@@ -4,7 +4,7 @@ use levada_engine::proto::TopicRow;
 
 use crate::codec::TopicAttributes;
 
-/// Where a topic's row keeps its data protection policy, which is no attribute of SNS's.
+/// The key of the data protection policy in a topic's row. It is not an SNS attribute.
 pub(crate) const DATA_PROTECTION: &str = "DataProtectionPolicy";
 
 /// The attributes that publishing needs.
@@ -16,7 +16,7 @@ const FOR_PUBLISHING: &[&str] = &[
     "SignatureVersion",
 ];
 
-/// The attributes that each publish needs. Policies are not among them, as they take long to parse.
+/// Parses the attributes that each publish needs. Policies are excluded, because they are slow to parse.
 pub(crate) fn attributes_for_publishing(row: &TopicRow) -> TopicAttributes {
     let attributes = row.attributes.iter();
     TopicAttributes::from_stored(

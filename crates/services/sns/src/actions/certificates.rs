@@ -1,7 +1,7 @@
 //! Serves the certificates of message signatures. Each node signs with its own key, and puts its certificate into the
 //! shared store, so that every node can serve it.
 //!
-//! A signed message has the URL of its certificate, and anybody may verify it at any later time.
+//! A signed message contains the URL of its certificate, and can be verified by any client at any later time.
 
 use crate::certificates;
 use http::StatusCode;
@@ -12,7 +12,7 @@ use levada_host::web::response::{self, HttpResponse};
 
 pub(crate) const CERTIFICATE_PREFIX: &str = "/SimpleNotificationService-";
 const CONTENT_TYPE: &str = "application/x-pem-file";
-/// Characters of the longest path that is looked up. Those of real certificates are shorter.
+/// Maximum length of a path that is looked up. The paths of real certificates are shorter.
 const PATH_LEN_MAX: usize = 128;
 
 /// Serves the certificate that a path names.

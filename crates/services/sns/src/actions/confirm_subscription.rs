@@ -1,5 +1,4 @@
-//! `ConfirmSubscription`. The token authorizes the request: whoever received it may follow the link, without an
-//! account.
+//! `ConfirmSubscription`. The token authorizes the request, so its recipient can follow the link without an account.
 
 use levada_host::Failure;
 use levada_types::limits::CONFIRMATION_TOKEN_MS;
@@ -14,7 +13,7 @@ pub(super) async fn call(
     request: ConfirmSubscriptionRequest,
 ) -> Result<ConfirmSubscriptionResponse, Failure> {
     let arn = request.topic()?;
-    // A link names no region. A signed request must name the topic's.
+    // A link contains no region. A signed request must be for the topic's region.
     if cx.caller.is_signed && arn.region != cx.caller.region {
         return Err(SnsError::invalid_parameter("Topic").into());
     }

@@ -1,6 +1,6 @@
-//! `SubscriptionConfirmation` and `UnsubscribeConfirmation`: messages to an endpoint, or to a queue of another account,
-//! with which its owner can confirm a subscription. They are sent through queues, as other messages are: none is lost
-//! when a node dies, and one that an endpoint does not accept is retried by its delivery policy.
+//! `SubscriptionConfirmation` and `UnsubscribeConfirmation`: messages that let the owner of an endpoint, or of a queue
+//! in another account, confirm a subscription. They are sent through queues like other messages, so they survive a node
+//! failure and are retried according to the delivery policy.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::queue_policy::topic_may_send;
 use crate::topic::attributes_of;
 use crate::{signer, subscription_arn};
 
-/// The text form of a token: hexadecimal digits.
+/// Formats a token as hexadecimal digits.
 pub(super) fn token_text(token: &[u8]) -> String {
     levada_types::hex(token)
 }
@@ -40,8 +40,8 @@ pub(super) async fn send_subscription_confirmation(
     send(cx, topic, row, None).await
 }
 
-/// Sends an endpoint an `UnsubscribeConfirmation` for its ended subscription, which had this ARN. Confirming `row`
-/// subscribes the endpoint again.
+/// Sends an `UnsubscribeConfirmation` for the deleted subscription `ended_arn`. Confirming `row` subscribes the
+/// endpoint again.
 pub(super) async fn send_unsubscribe_confirmation(
     cx: &Context<'_>,
     topic: &Topic,
@@ -97,9 +97,9 @@ async fn send(
     Ok(())
 }
 
-/// The queue that the confirmation is sent to: the subscribed one, or the subscription's delivery queue. None if the
-/// subscribed queue does not exist or its policy refuses the topic: then the subscription stays unconfirmed. The caller
-/// has just caught up with the catalog.
+/// Returns the queue for the confirmation: the subscribed queue, or the subscription's delivery queue. Returns `None`
+/// if the subscribed queue does not exist or its policy denies the topic; the subscription then stays unconfirmed. The
+/// caller must have just caught up with the catalog.
 async fn queue_of(
     cx: &Context<'_>,
     topic: &Topic,
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_comes_back_from_its_text() {
+    fn token_round_trips_through_text() {
         let token = std::array::from_fn(|n| n as u8);
         assert_eq!(token_of(&token_text(&token)), Some(token));
         for other in [

@@ -1,5 +1,5 @@
-//! What every action has at hand: the caller, the broker, how to find a topic and a subscription, and how to change
-//! them.
+//! The request context of an action: the caller, the broker, and helpers to find, authorize and update topics and
+//! subscriptions.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::codec::{SnsError, SubscriptionArn, TopicArn, is_shared_action};
 use crate::state::State;
 use crate::subscription_arn;
 
-/// What the actions need of one request.
+/// The context of one request.
 pub(super) struct Context<'a> {
     pub(super) state: &'a State,
     pub(super) host: &'a Host,
@@ -25,12 +25,12 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// A topic, if the caller's account owns it or the topic's policy lets the caller do this to it.
+    /// Returns a topic if the caller's account owns it or its policy allows the caller to perform `action`.
     pub(super) async fn topic(&self, arn: &TopicArn, action: &str) -> Result<Arc<Topic>, Failure> {
         self.topic_for(arn, action, &[]).await
     }
 
-    /// Like `topic`, with condition keys that only this action has.
+    /// Like `topic`, with additional condition keys that are specific to this action.
     pub(super) async fn topic_for(
         &self,
         arn: &TopicArn,
@@ -49,11 +49,12 @@ impl Context<'_> {
         } else if !is_shared_action(action) {
             return Err(self.refused(action, arn, Refusal::NOT_OPENED).into());
         }
-        // Boxed: otherwise every request's future would be as large as this one.
+        // Boxed, so that it does not enlarge the future of every request.
         Box::pin(self.judged_topic(arn, action, keys)).await
     }
 
-    /// A topic on whose policy it depends. Of another account, a caller whom it does not allow can't learn whether it exists.
+    /// Returns a topic after evaluating its policy. A denied caller from another account cannot learn whether the topic
+    /// exists.
     async fn judged_topic(
         &self,
         arn: &TopicArn,
@@ -62,14 +63,14 @@ impl Context<'_> {
     ) -> Result<Arc<Topic>, Failure> {
         let mut allowed = self.evaluate(arn, action, keys).await?;
         if allowed.is_err() {
-            // Another node may have just changed the policy: it is evaluated again on the current catalog.
+            // Another node may have just changed the policy, so evaluate it again on the current catalog.
             self.broker.catch_up_catalog().await?;
             allowed = self.evaluate(arn, action, keys).await?;
         }
         allowed.map_err(|refusal| self.refused(action, arn, refusal).into())
     }
 
-    /// The topic if the caller may do this to it, else what keeps it from that. Both by this node's copy of the catalog.
+    /// Returns the topic if `action` is allowed, or else the reason for the denial. Reads only the local catalog.
     async fn evaluate(
         &self,
         arn: &TopicArn,
@@ -85,7 +86,7 @@ impl Context<'_> {
         Ok(checked.map(|()| topic))
     }
 
-    /// Whether the caller may do this to a topic.
+    /// Checks that the caller may perform `action` on a topic.
     fn check_topic(
         &self,
         topic: &Topic,
@@ -107,7 +108,7 @@ impl Context<'_> {
         access.check(self.caller, policy_of(topic), asked)
     }
 
-    /// Whether the caller may do this to something, as far as its own policies say.
+    /// Checks that the caller's identity-based policies allow `action` on a resource.
     pub(super) fn check_own(
         &self,
         arn: &impl std::fmt::Display,
@@ -125,7 +126,7 @@ impl Context<'_> {
         checked.map_err(|refusal| self.refused(action, arn, refusal))
     }
 
-    /// Like `topic`, after catching up with the catalog's leader: for actions that show or change a topic.
+    /// Like `topic`, after catching up with the catalog leader. For actions that describe or update a topic.
     pub(super) async fn current_topic(
         &self,
         arn: &TopicArn,
@@ -135,7 +136,7 @@ impl Context<'_> {
         self.topic(arn, action).await
     }
 
-    /// The topic of an ARN, whoever owns it.
+    /// Returns the topic with this ARN, without authorization.
     pub(super) async fn topic_of(&self, arn: &TopicArn) -> Result<Arc<Topic>, Failure> {
         let found = self
             .broker
@@ -143,7 +144,7 @@ impl Context<'_> {
         Ok(found.await?.ok_or_else(SnsError::topic_does_not_exist)?)
     }
 
-    /// Changes a topic. If another request changed it meanwhile, `edit` is called again with the new version.
+    /// Updates a topic. After a concurrent update, `edit` is called again with the new version.
     pub(super) async fn change_topic(
         &self,
         arn: &TopicArn,
@@ -165,11 +166,11 @@ impl Context<'_> {
                 Err(other) => return Err(refusal::of_change(other, &before.row.name)),
             }
         }
-        // Each attempt met a concurrent change of the topic.
+        // Every attempt conflicted with a concurrent update.
         Err(SnsError::throttled().into())
     }
 
-    /// The subscription of an ARN and its topic, after catching up with the catalog's leader.
+    /// Returns the subscription with this ARN and its topic, after catching up with the catalog leader.
     pub(super) async fn find_subscription(
         &self,
         arn: &SubscriptionArn,
@@ -203,13 +204,13 @@ impl Context<'_> {
         Ok((topic, row))
     }
 
-    /// Whether the caller is a subscription's owner or its topic's.
+    /// Whether the caller owns the subscription or its topic.
     pub(super) fn owns(&self, topic: &Topic, row: &Subscription) -> bool {
         let account = self.caller.account;
         topic.account == account || *row.account == *account.to_string()
     }
 
-    /// Changes a subscription. If another request changed it meanwhile, `edit` is called again with the new version.
+    /// Updates a subscription. After a concurrent update, `edit` is called again with the new version.
     pub(super) async fn change_subscription(
         &self,
         number: u64,

@@ -23,7 +23,7 @@ pub(super) async fn call(
     })
 }
 
-/// The topic of that name with those attributes and tags: the one that exists, or a new one.
+/// Creates the topic, or returns the existing topic with the same name, attributes and tags.
 async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<Topic>, Failure> {
     let arn = TopicArn {
         region: cx.caller.region.clone(),
@@ -42,7 +42,7 @@ async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<To
         }
         match cx.broker.create_topic(row_of(request, &arn)?).await? {
             Ok(topic) => return Ok(topic),
-            // Another request created it meanwhile: the next attempt compares with that topic.
+            // Another request created the topic concurrently. The next attempt compares against it.
             Err(CatalogRefusal::TopicExists) => {}
             Err(other) => return Err(refusal::of_change(other, arn.name.as_str())),
         }
@@ -74,7 +74,7 @@ fn tags_of(request: &CreateTopicRequest) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Refuses a request that differs from the existing topic. What the request leaves out is not compared.
+/// Rejects a request that differs from the existing topic. Values that the request omits are not compared.
 fn check_same(request: &CreateTopicRequest, topic: &Topic) -> Result<(), SnsError> {
     if request.differs_from(&attributes_of(&topic.row)) {
         return Err(SnsError::topic_has_other_attributes());

@@ -1,5 +1,5 @@
-//! `DeleteTopic`. A missing topic is no error. A topic with an archive is refused, so that no messages are lost by
-//! mistake: its `ArchivePolicy` must be removed first.
+//! `DeleteTopic`. Succeeds if the topic does not exist. Fails for a topic with an archive, to prevent accidental
+//! message loss: its `ArchivePolicy` must be removed first.
 
 use levada_engine::proto::CatalogRefusal;
 use levada_host::Failure;

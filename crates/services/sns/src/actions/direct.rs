@@ -1,6 +1,6 @@
-//! Publishing to one phone number or one platform endpoint, without a topic. The message is delivered before the
-//! request is answered: after an error the caller may retry, and an answer with a message id means that the SMS gateway
-//! or the push platform has accepted the message.
+//! Publishing to one phone number or platform endpoint, without a topic. Delivery is synchronous: after an error the
+//! caller may retry, and a response with a message ID means that the SMS gateway or push platform has accepted the
+//! message.
 
 use levada_host::{Failure, random};
 use levada_types::Timestamp;
@@ -13,7 +13,7 @@ use crate::deliver::{PhoneMessage, PushOutcome};
 use crate::platform_store::find_platform_endpoint;
 use crate::sms;
 
-/// Publishes to a phone, as a text message.
+/// Sends an SMS message to a phone number.
 pub(super) async fn to_number(
     cx: &Context<'_>,
     request: &PublishRequest,
@@ -37,7 +37,7 @@ pub(super) async fn to_number(
     )
 }
 
-/// Publishes to an app on a phone.
+/// Sends a push notification to a platform endpoint.
 pub(super) async fn to_endpoint(
     cx: &Context<'_>,
     request: &PublishRequest,
@@ -74,7 +74,7 @@ pub(super) async fn to_endpoint(
     let outcome = cx.state.deliveries.send_to_phone(cx.host, message).await;
     match &outcome {
         PushOutcome::Disabled => {
-            // The platform reported that the app is gone, and the endpoint is disabled now.
+            // The platform reported that the app was uninstalled, so the endpoint is now disabled.
             publish_event(cx, &application, arn, failed(PushFailure::Gone)).await;
             publish_event(cx, &application, arn, Event::Updated).await;
         }

@@ -1,4 +1,4 @@
-//! The key of KMS that a topic names.
+//! Checks for a topic's KMS key.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_M
 use super::context::Context;
 use crate::codec::{SnsError, SnsErrorKind as Kind};
 
-/// The attribute that names the key.
+/// The topic attribute that identifies the KMS key.
 pub(super) const ATTRIBUTE: &str = "KmsMasterKeyId";
 
 fn key_of(attributes: &BTreeMap<String, String>) -> Option<&String> {
     attributes.get(ATTRIBUTE).filter(|key| !key.is_empty())
 }
 
-/// Refuses attributes that turn on what there is not.
+/// Rejects attributes that enable encryption if the cluster cannot provide it.
 pub(super) fn check_wanted(
     cx: &Context<'_>,
     wanted: &BTreeMap<String, String>,
@@ -26,7 +26,7 @@ pub(super) fn check_wanted(
     Err(SnsError::invalid_because(ATTRIBUTE, NO_MASTER_KEY))
 }
 
-/// Refuses a publisher for whom the topic's key does not work, if the topic names one.
+/// Checks that the publisher can use the topic's KMS key, if it has one.
 pub(super) fn check_key(cx: &Context<'_>, topic: &Topic) -> Result<(), SnsError> {
     let Some(key) = key_of(&topic.row.attributes) else {
         return Ok(());

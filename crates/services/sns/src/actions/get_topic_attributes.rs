@@ -27,7 +27,7 @@ pub(super) async fn call(
     let counts = SubscriptionCounts {
         confirmed: counted(counts.confirmed),
         pending: counted(counts.pending),
-        // All that the topic ever had. AWS stops counting them after a while.
+        // The total over the topic's lifetime. AWS stops counting deleted subscriptions after a while.
         deleted: counts.deleted,
     };
     let begins = match attributes.archive_retention_days {
@@ -39,7 +39,7 @@ pub(super) async fn call(
     })
 }
 
-/// When the first message of the archive was published; now, if it is empty.
+/// Returns the publish time of the oldest archived message, or the current time if the archive is empty.
 async fn archive_begins(cx: &Context<'_>, topic: &Topic) -> Result<Timestamp, RouteError> {
     let ends = cx.broker.archive_ends(topic, None).await?;
     let read = cx.broker.read_archive(topic, ends.horizon, 1, 1).await?;

@@ -1,7 +1,7 @@
-//! Topics whose `MaximumMessageSize` is above 256 KiB: AWS lets queues, functions and delivery streams subscribe to
-//! them, and nothing else.
+//! Restrictions on topics whose `MaximumMessageSize` exceeds 256 KiB: AWS allows only SQS, Lambda and Firehose
+//! subscriptions.
 //!
-//! Source: "Publishing large messages with Amazon SNS". The page has the error code alone; the messages are Levada's.
+//! Source: "Publishing large messages with Amazon SNS". The page gives only the error code; the messages are Levada's.
 
 use levada_broker::{Broker, Topic};
 use levada_types::limits::{SNS_LIST_RESULTS, TOPIC_MESSAGE_BYTES_DEFAULT};
@@ -14,7 +14,7 @@ fn are_large(attributes: &TopicAttributes) -> bool {
     longest.is_some_and(|bytes| bytes > TOPIC_MESSAGE_BYTES_DEFAULT)
 }
 
-/// Whether a topic can have a subscription of this protocol.
+/// Checks that the topic can have a subscription with this protocol.
 pub(super) fn check_protocol(
     topic: &Topic,
     protocol: SubscriptionProtocol,
@@ -29,7 +29,7 @@ pub(super) fn check_protocol(
     Err(SnsError::invalid_because("Protocol", reason))
 }
 
-/// Whether a topic's attributes can be changed so, with the subscriptions that it has.
+/// Checks that an attribute change is compatible with the topic's existing subscriptions.
 pub(super) fn check_change(
     broker: &Broker,
     topic: &Topic,

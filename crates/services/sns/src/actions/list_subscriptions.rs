@@ -15,7 +15,7 @@ use crate::codec::{
 };
 use crate::subscription_arn;
 
-/// One more than a page holds, to see whether there is another page.
+/// One more than the page size, to detect whether there is another page.
 const LOOK_FOR: usize = SNS_LIST_RESULTS + 1;
 
 pub(super) async fn call(
@@ -44,7 +44,7 @@ pub(super) async fn by_topic(
     Ok(page(cx, found))
 }
 
-/// The number after which the page begins.
+/// Decodes the subscription number after which the page starts.
 fn after(token: Option<&str>) -> Result<u64, SnsError> {
     let last = decode_token(token)?;
     last.map_or(Ok(0), |last| {
@@ -62,7 +62,7 @@ fn page(cx: &Context<'_>, mut found: Vec<Arc<Row>>) -> ListSubscriptionsResponse
     }
 }
 
-/// None if its topic was deleted a moment ago.
+/// Returns `None` if the subscription's topic has just been deleted.
 fn describe(cx: &Context<'_>, row: &Row) -> Option<Subscription> {
     let topic = cx.broker.topic(row.topic)?;
     Some(Subscription {

@@ -14,7 +14,7 @@ pub(super) async fn call(
     let after = decode_token(request.next_token.as_deref())?;
     cx.broker.catch_up_catalog().await?;
     let (account, region) = (cx.caller.account, &cx.caller.region);
-    // One more than a page holds, to see whether there is another page.
+    // One more than the page size, to detect whether there is another page.
     let mut topics = cx
         .broker
         .topics(account, region, after.as_deref(), SNS_LIST_RESULTS + 1);

@@ -1,5 +1,6 @@
-//! The actions of SNS, one or a few similar ones in a file. Each finds its topic or subscription, checks what depends
-//! on it, and asks the broker. `publisher` decides who gets what is published, and in which form.
+//! The SNS action handlers, with one action or a few related ones per file. A handler finds its topic or subscription,
+//! runs the checks that depend on it, and calls the broker. `publisher` decides which subscribers receive a message,
+//! and in which format.
 
 mod certificates;
 mod confirm_subscription;
@@ -42,7 +43,7 @@ use crate::codec::{Request, Response, SnsError};
 use crate::state::State;
 use context::Context;
 
-/// Answers a request.
+/// Handles a request.
 pub(crate) async fn call(
     state: &State,
     host: &Host,
@@ -61,7 +62,7 @@ pub(crate) async fn call(
         Request::PublishBatch(r) => publish_batch::call(&cx, r)
             .await
             .map(Response::PublishBatch),
-        // Boxed: otherwise every connection's future would be as large as that of the largest rare action.
+        // Boxed, so that rare actions do not enlarge the future of every connection.
         other => Box::pin(call_rare(&cx, other)).await,
     };
     answered.map_err(|failure| match failure {
@@ -71,12 +72,12 @@ pub(crate) async fn call(
     })
 }
 
-/// Calls the function of an action and wraps what it answers.
+/// Calls an action's handler and wraps its result in a `Response`.
 macro_rules! answer {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {
             $(Request::$action(r) => Response::$action($function($cx, r).await?),)*
-            // Called above.
+            // Handled in `call`.
             Request::Publish(_) | Request::PublishBatch(_) => {
                 return Err(AwsError::unknown_operation().into());
             }

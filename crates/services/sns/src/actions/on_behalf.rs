@@ -1,4 +1,4 @@
-//! Whether a caller may have a topic write somewhere, and hand roles to SNS.
+//! Checks that a caller may pass roles to SNS, and may have a topic write to an endpoint on the caller's behalf.
 
 use levada_broker::Topic;
 use levada_host::Failure;
@@ -15,7 +15,7 @@ fn denied(error: AwsError) -> Failure {
     SnsError::new(SnsErrorKind::AuthorizationError, error.message).into()
 }
 
-/// Refuses a caller who may not pass the roles that a request's attributes name.
+/// Checks that the caller may pass the roles in the request's attributes.
 pub(super) fn check_roles(cx: &Context<'_>, request: &Request) -> Result<(), Failure> {
     let check = |name: &str, value: Option<&str>| {
         let is_role = name.ends_with("RoleArn") || name == "DeliveryStatusIAMRole";
@@ -42,13 +42,13 @@ pub(super) fn check_roles(cx: &Context<'_>, request: &Request) -> Result<(), Fai
         .try_for_each(|(name, value)| check(name, Some(value)))
 }
 
-/// Refuses a caller who may not have a topic write to an endpoint.
+/// Checks that the caller may have the topic write to an endpoint.
 pub(super) async fn check_endpoint(
     cx: &Context<'_>,
     topic: &Topic,
     endpoint: &str,
 ) -> Result<(), Failure> {
-    // The policy of another account's queue is asked whenever the topic sends.
+    // The policy of another account's queue is evaluated on each delivery instead.
     let queue = endpoint.parse::<QueueArn>();
     if queue.is_ok_and(|queue| queue.account != topic.account) {
         return Ok(());
@@ -66,7 +66,7 @@ pub(super) async fn check_endpoint(
     }
 }
 
-/// The same of the dead-letter queue that attributes name, if they do.
+/// Like `check_endpoint`, for the dead-letter queue in `attributes`, if any.
 pub(super) async fn check_dead_letters(
     cx: &Context<'_>,
     topic: &Topic,

@@ -1,4 +1,4 @@
-//! Publishing for a caller. Shared by `Publish`, `PublishBatch` and the events of platform applications.
+//! The publish path shared by `Publish`, `PublishBatch` and platform application events.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{encryption, refusal};
 use crate::codec::{SnsError, TopicArn, sequence_number};
 use crate::publisher::{Message, Publisher};
 
-/// What the response has for a published message: its id, and on a FIFO topic its sequence number.
+/// Returns the message ID and, for a FIFO topic, the sequence number of a published message.
 pub(super) fn answer(topic: &Topic, published: &Published) -> (String, Option<String>) {
     (
         Uuid::from_stored(&published.message_id).text().to_string(),
@@ -21,7 +21,7 @@ pub(super) fn answer(topic: &Topic, published: &Published) -> (String, Option<St
     )
 }
 
-/// Publishes messages to a topic that the caller may publish to. Returns a result for each.
+/// Publishes messages to a topic for which the caller is already authorized. Returns one result per message.
 pub(super) async fn publish(
     cx: &Context<'_>,
     arn: &TopicArn,
@@ -57,7 +57,7 @@ pub(super) async fn publish(
                 return Err(SnsError::invalid_because("TopicArn", error).into());
             }
             Err(PublishError::Route(RouteError::NoSuchTopic)) => {
-                // The topic was deleted. Another one may have its name by now.
+                // The topic was deleted, but may have been recreated with the same name.
                 cx.broker.catch_up_catalog().await?;
                 let now = cx.topic(arn, "Publish").await?;
                 if now.row.topic == topic.row.topic {

@@ -1,5 +1,5 @@
-//! Actions on text messages. An account's settings are in the shared store. The SMS gateway keeps the numbers that have
-//! opted out, so none has here, and there is no sandbox.
+//! The SMS account actions. Settings are stored in the shared store. Opt-outs are tracked by the SMS gateway, so the
+//! opt-out list here is always empty. There is no sandbox.
 
 use levada_broker::Before;
 use levada_host::Failure;
@@ -20,7 +20,7 @@ use crate::platform_store::{self, Attributes, Changed};
 use crate::sms::{KIND, name_of, settings};
 
 fn no_sandbox() -> Failure {
-    // Levada's own message: AWS always has a sandbox.
+    // This message is specific to Levada, because AWS always has a sandbox.
     SnsError::invalid_parameter("the SMS sandbox is not supported").into()
 }
 

@@ -1,8 +1,8 @@
-//! Events of platform applications: changes and failures of their endpoints are published to the topics that the
-//! application names.
+//! Platform application events: endpoint changes and delivery failures are published to the topics that the application
+//! specifies.
 //!
 //! Source: "Amazon SNS application event notifications". `DeliveryFailure` has the format that was recorded from AWS.
-//! The other events have the same members except those about the failure; that is from memory.
+//! The other events omit the failure fields; their format is not verified against AWS.
 
 use levada_host::Failure;
 use levada_types::Timestamp;
@@ -20,27 +20,27 @@ use crate::platform_store::Attributes;
 use crate::publisher::Message;
 use crate::topic::attributes_for_publishing;
 
-/// What became of an endpoint.
+/// An event of a platform endpoint.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Event<'a> {
     Created,
     Deleted,
     Updated,
-    /// A message that was published to the endpoint, without a topic, can't be delivered.
+    /// A message that was published directly to the endpoint cannot be delivered.
     Failed {
         message_id: &'a str,
         why: PushFailure<'a>,
     },
 }
 
-/// Why a message will never be delivered.
+/// The reason for a permanent delivery failure.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PushFailure<'a> {
     /// The endpoint is disabled.
     Disabled,
-    /// The platform says that the app is gone.
+    /// The platform reported that the app was uninstalled.
     Gone,
-    /// The platform refuses the message. AWS's `FailureType` for that is from memory.
+    /// The platform rejected the message. Its `FailureType` is not verified against AWS.
     Refused(&'a str),
 }
 
@@ -92,8 +92,8 @@ impl Event<'_> {
     }
 }
 
-/// Publishes an event to the topic that the application names for events of its kind, if it names one. A failure is
-/// only logged: what the event reports has happened already.
+/// Publishes an event to the application's topic for that event type, if it has one. A failure is only logged, because
+/// the reported change has already happened.
 pub(super) async fn publish_event(
     cx: &Context<'_>,
     application: &Attributes,
@@ -108,7 +108,7 @@ pub(super) async fn publish_event(
         event.subject(endpoint),
         event.text(endpoint, cx.host.now_ms()),
     );
-    // Boxed: otherwise the future of every `Publish` would contain that of a second one.
+    // Boxed, so that the future of every `Publish` does not contain a second one.
     if let Err(failure) = Box::pin(publish(cx, topic, &subject, &text)).await {
         debug!(
             ?failure,
@@ -117,7 +117,7 @@ pub(super) async fn publish_event(
     }
 }
 
-/// Publishes as the application's owner: a topic of another account must allow that account.
+/// Publishes as the application's owner. A topic in another account must allow the owner's account.
 async fn publish(
     cx: &Context<'_>,
     topic_arn: &str,
@@ -137,7 +137,7 @@ async fn publish(
         group_id: None,
         needs_default: false,
     };
-    // Refuses a FIFO topic: it requires a message group, and events have none.
+    // Fails for a FIFO topic, which requires a message group. Events have none.
     outgoing.check_against(&facts)?;
     let message = Message::new(outgoing, &facts, cx.host.now_ms())?;
     outgoing::publish(cx, &arn, topic, &[message])
@@ -154,9 +154,9 @@ mod tests {
         PlatformEndpointArn::parse(&arn, "EndpointArn").unwrap()
     }
 
-    /// The members of one that AWS sent.
+    /// The expected fields are from an event that AWS sent.
     #[test]
-    fn a_failure_is_told_as_recorded() {
+    fn delivery_failure_event_matches_aws_recording() {
         let failed = Event::Failed {
             message_id: "4e658b3c",
             why: PushFailure::Gone,
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subject_is_no_longer_than_one_may_be() {
+    fn event_subject_stays_within_length_limit() {
         let subject = Event::Created.subject(&endpoint(&"n".repeat(200)));
         assert_eq!(subject.len(), SUBJECT_LEN_MAX);
         let text = Event::Created.text(&endpoint("shop"), 0);

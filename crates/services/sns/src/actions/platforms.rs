@@ -23,8 +23,8 @@ use crate::platform_store::{
     endpoints_of, written,
 };
 
-/// Endpoint ids that are tried for one token. An endpoint keeps its id when its token is changed, so the first id of a
-/// token may belong to an endpoint that has another token now.
+/// Maximum number of endpoint IDs to try for one token. An endpoint retains its ID when its token changes, so a token's
+/// first ID may belong to an endpoint that now has another token.
 const IDS_PER_TOKEN_MAX: u32 = 16;
 
 fn no_application() -> Failure {
@@ -35,7 +35,7 @@ fn no_endpoint() -> Failure {
     SnsError::endpoint_does_not_exist().into()
 }
 
-/// The shared store has no room for it.
+/// The error for a full shared store.
 fn no_room() -> Failure {
     SnsError::throttled().into()
 }
@@ -67,7 +67,7 @@ fn own_endpoint(
     is_own.then_some(arn).ok_or_else(no_endpoint)
 }
 
-/// Refuses to subscribe an endpoint that does not exist.
+/// Checks that the platform endpoint of a new subscription exists.
 pub(super) async fn check_endpoint(cx: &Context<'_>, endpoint: &str) -> Result<(), Failure> {
     let arn = PlatformEndpointArn::parse(endpoint, "Endpoint")?;
     match store::endpoint(cx.broker, &arn).await? {
@@ -101,7 +101,7 @@ pub(super) async fn create(
     }
 }
 
-/// Deletes an application and its endpoints. A missing one is no error.
+/// Deletes an application and its endpoints. Succeeds if the application does not exist.
 pub(super) async fn delete(
     cx: &Context<'_>,
     request: DeletePlatformApplicationRequest,
@@ -136,7 +136,7 @@ pub(super) async fn get(
     })
 }
 
-/// Attributes of an application without its secrets.
+/// Returns an application's attributes without its secrets.
 fn shown(mut attributes: Attributes) -> Vec<Attribute> {
     let is_secret = |name: &str| {
         let known = PlatformApplicationAttributeName::from_name(name);
@@ -203,14 +203,14 @@ pub(super) async fn list(
     })
 }
 
-/// A page of the shared store, and the token of the next one.
+/// Returns a page of the shared store, and the token for the next page.
 async fn page(
     cx: &Context<'_>,
     kind: &str,
     token: Option<&str>,
 ) -> Result<(Vec<(String, bytes::Bytes)>, Option<String>), Failure> {
     let after = decode_token(token)?;
-    // One more than a page holds, to see whether there is another page.
+    // One more than the page size, to detect whether there is another page.
     let mut page = cx
         .broker
         .list_shared(kind, after.as_deref(), SNS_LIST_RESULTS + 1)
@@ -220,7 +220,7 @@ async fn page(
     Ok((page, next_token))
 }
 
-/// Creates an endpoint, or finds the existing one of that token, which must have the same attributes.
+/// Creates an endpoint, or returns the existing endpoint for the token, which must have the same attributes.
 pub(super) async fn create_endpoint(
     cx: &Context<'_>,
     request: CreatePlatformEndpointRequest,
@@ -251,7 +251,7 @@ pub(super) async fn create_endpoint(
                 platform_events::publish_event(cx, &of_application, &arn, Event::Created).await;
                 return Ok(CreatePlatformEndpointResponse { endpoint_arn });
             }
-            // That endpoint was created with this token and has another one now: the next id is tried.
+            // This endpoint's token has changed since it was created, so try the next ID.
             Some(found) if found.get(store::TOKEN) != Some(&request.token) => {}
             Some(found) if found == attributes => {
                 return Ok(CreatePlatformEndpointResponse { endpoint_arn });
@@ -266,7 +266,7 @@ pub(super) async fn create_endpoint(
     .into())
 }
 
-/// Deletes an endpoint. A missing one is no error.
+/// Deletes an endpoint. Succeeds if it does not exist.
 pub(super) async fn delete_endpoint(
     cx: &Context<'_>,
     request: DeleteEndpointRequest,
@@ -316,7 +316,7 @@ pub(super) async fn set_endpoint(
     answer(changed, no_endpoint)
 }
 
-/// Publishes an event to the topic that the endpoint's application names now.
+/// Publishes an event to the topic that is currently configured in the endpoint's application.
 async fn publish_event(
     cx: &Context<'_>,
     arn: &PlatformEndpointArn,

@@ -1,5 +1,5 @@
-//! A topic's policy: its validation, and its edits by `AddPermission` and `RemovePermission`. `context.rs` evaluates
-//! it.
+//! Validates a topic's policy, and implements `AddPermission` and `RemovePermission`. `context.rs` evaluates the
+//! policy.
 
 use levada_host::Failure;
 use levada_policy::iam::Policy;
@@ -14,7 +14,8 @@ use crate::topic::attributes_of;
 /// The topic attribute that holds the policy.
 pub(super) const ATTRIBUTE: &str = "Policy";
 
-/// Refuses a policy that can't be parsed, as it could never allow anything. AWS gives no reason; it is in the log.
+/// Rejects a policy that cannot be parsed, because it could never allow anything. AWS returns no reason, so the reason
+/// is only logged.
 pub(super) fn check(policy: Option<&str>) -> Result<(), &'static str> {
     match policy.map(Policy::parse) {
         Some(Err(reason)) => {
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_policy_is_refused() {
+    fn invalid_policy_is_rejected() {
         let arn = TopicArn::parse("arn:aws:sns:us-east-1:000000000001:t", "TopicArn").unwrap();
         let new = default_policy(&arn);
         assert_eq!((check(None), check(Some(&new))), (Ok(()), Ok(())));

@@ -1,4 +1,4 @@
-//! `PublishBatch`: the messages are published by one command, all or none.
+//! `PublishBatch`. One command publishes all messages atomically.
 
 use levada_host::Failure;
 

@@ -1,4 +1,4 @@
-//! AWS's errors for changes that the catalog refused, and for requests that the cluster could not carry out.
+//! Maps catalog errors and routing errors to SNS errors.
 
 use levada_broker::RouteError;
 use levada_engine::proto::CatalogRefusal;
@@ -8,7 +8,7 @@ use tracing::error;
 
 use crate::codec::SnsError;
 
-/// The error for a refused change of a topic or a subscription.
+/// Converts the catalog's rejection of a topic or subscription change.
 pub(super) fn of_change(refusal: CatalogRefusal, what: &str) -> Failure {
     match refusal {
         CatalogRefusal::NoSuchTopic => SnsError::topic_does_not_exist().into(),
@@ -24,7 +24,7 @@ pub(super) fn of_change(refusal: CatalogRefusal, what: &str) -> Failure {
     }
 }
 
-/// The error for a request that the cluster could not carry out.
+/// Converts the error of a request that the cluster could not execute.
 pub(super) fn of_route(error: RouteError) -> Failure {
     match error {
         RouteError::NoSuchTopic => SnsError::topic_does_not_exist().into(),

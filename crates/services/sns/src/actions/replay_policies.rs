@@ -1,5 +1,5 @@
-//! Replay policies of subscriptions: their validation, and the status of a replay. Times are checked only when the
-//! policy is set; messages that expire afterwards are left out of the replay. The error messages are Levada's: AWS
+//! Validates subscriptions' replay policies and reports the status of a replay. Times are checked only when the policy
+//! is set; messages that expire later are omitted from the replay. The error messages are Levada's, because AWS
 //! documents none.
 
 use levada_broker::{Broker, RouteError, Topic};
@@ -12,7 +12,7 @@ use crate::topic::attributes_for_publishing;
 const DAY_MS: u64 = 86_400_000;
 const SECOND_MS: u64 = 1_000;
 
-/// Checks the replay policy among `attributes`, if there is one, for this topic. The error is the reason.
+/// Checks the replay policy in `attributes`, if any, against the topic. The error is the reason for the rejection.
 pub(super) fn check(
     topic: &Topic,
     attributes: &SubscriptionAttributes,
@@ -40,7 +40,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// `ReplayStatus`; none without a policy.
+/// Returns the `ReplayStatus` attribute, or `None` if there is no replay policy.
 pub(super) async fn status(
     broker: &Broker,
     topic: &Topic,

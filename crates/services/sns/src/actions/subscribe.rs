@@ -1,6 +1,6 @@
-//! `Subscribe`. A queue of the caller's own, a phone, a function or an app is subscribed at once; a queue of another
-//! account, a mailbox or an HTTP endpoint is sent a token, with which its owner confirms the subscription. A
-//! subscription of any protocol but SQS gets a delivery queue.
+//! `Subscribe`. A queue in the caller's account, a phone number, a function or a platform endpoint is subscribed
+//! immediately. A queue in another account, an email address or an HTTP endpoint receives a token, with which its owner
+//! confirms the subscription. Every protocol except SQS gets a delivery queue.
 
 use levada_broker::{Subscribed, Topic};
 use levada_engine::Catalog;
@@ -29,7 +29,7 @@ pub(super) async fn call(
     let topic = cx.topic_for(&request.topic()?, "Subscribe", &keys).await?;
     let attributes = request.subscription_attributes()?;
     let protocol = request.subscription_protocol()?;
-    // Whether there is such a topic is said first.
+    // A missing topic is reported before an invalid endpoint.
     protocol.check_endpoint(request.endpoint(), request.topic()?.name.is_fifo())?;
     large_messages::check_protocol(&topic, protocol)?;
     let checked = replay_policies::check(&topic, &attributes, cx.host.now_ms());
@@ -75,8 +75,8 @@ pub(super) async fn call(
     ))
 }
 
-/// Creates the subscription, or finds the existing one. An unconfirmed one is replaced if its owner asks for other
-/// attributes, or if the new one needs no confirmation.
+/// Creates the subscription, or returns the existing one. An unconfirmed subscription is replaced if its owner requests
+/// different attributes, or if the new one needs no confirmation.
 async fn subscribe(
     cx: &Context<'_>,
     row: SubscriptionRow,
@@ -106,12 +106,12 @@ async fn subscribe(
             Err(other) => return Err(refusal::of_change(other, "a subscription")),
         }
     }
-    // Each attempt met a concurrent change of the subscription.
+    // Every attempt conflicted with a concurrent update.
     Err(SnsError::throttled().into())
 }
 
-/// The endpoint as it is stored. ARNs that differ in their AWS partition alone name the same endpoint: if the topic has
-/// a subscription of the one that begins with `arn:aws:`, that one is meant.
+/// Returns the endpoint in its stored form. ARNs that differ only in their AWS partition identify the same endpoint, so
+/// an existing subscription with the `arn:aws:` form takes precedence.
 async fn endpoint_of(
     cx: &Context<'_>,
     topic: &Topic,
@@ -166,7 +166,7 @@ fn response(topic: &Topic, subscribed: &Subscribed, wants_arn: bool) -> Subscrib
     }
 }
 
-/// Refuses a request that differs from the existing subscription. What the request leaves out is not compared.
+/// Rejects a request that differs from the existing subscription. Attributes that the request omits are not compared.
 fn check_same(wanted: &SubscriptionAttributes, row: &SubscriptionRow) -> Result<(), SnsError> {
     if wanted.differs_from(&SubscriptionAttributes::from_stored(&row.attributes)) {
         return Err(SnsError::subscription_has_other_attributes());

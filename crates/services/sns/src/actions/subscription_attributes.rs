@@ -53,7 +53,7 @@ pub(super) async fn set(
     on_behalf::check_dead_letters(cx, &topic, &changes).await?;
     let replay_policy = SubscriptionAttributeName::ReplayPolicy.as_str();
     let is_about_replays = changes.verbatim.contains_key(replay_policy);
-    // The filter policy must fit its scope, whichever of the two is set.
+    // The filter policy must be valid for its scope, whichever of the two is being set.
     let checked = stored(&row).with(&changes);
     let is_about_filters = changes
         .verbatim
@@ -70,12 +70,12 @@ pub(super) async fn set(
             && (attributes.filter_policy != checked.filter_policy
                 || attributes.filter_policy_scope != checked.filter_policy_scope)
         {
-            // A concurrent request has changed the other one, so the client must retry.
+            // A concurrent request changed the policy or the scope, so the client must retry.
             return Err(SnsError::throttled());
         }
         let had_one = row.attributes.contains_key(replay_policy);
         if is_about_replays && (had_one || attributes.replay_policy.is_some()) {
-            // A new replay begins, or the current one ends.
+            // Starts a new replay, or ends the current one.
             row.replay += 1;
         }
         row.attributes = attributes.verbatim;
@@ -90,7 +90,7 @@ fn stored(row: &Subscription) -> SubscriptionAttributes {
 }
 
 fn facts<'a>(topic: &Topic, row: &'a Subscription) -> Result<SubscriptionFacts<'a>, SnsError> {
-    // Checked when the subscription was made, but perhaps by a newer version, which may know more protocols.
+    // The protocol was validated at creation, but possibly by a newer version that supports more protocols.
     let protocol = SubscriptionProtocol::from_name(&row.protocol);
     Ok(SubscriptionFacts {
         protocol: protocol.ok_or_else(|| SnsError::invalid_parameter("Protocol"))?,

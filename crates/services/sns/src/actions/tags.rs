@@ -65,7 +65,7 @@ async fn change(
     Ok(Empty {})
 }
 
-/// Actions on tags have their own error for a missing topic.
+/// Converts the error for a missing topic to the one that the tagging actions use.
 fn of_resource(failure: Failure) -> Failure {
     match failure {
         Failure::Aws(AwsError { status: 404, .. }) => SnsError::resource_does_not_exist().into(),

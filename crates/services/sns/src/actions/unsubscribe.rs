@@ -1,9 +1,9 @@
-//! `Unsubscribe`. A missing subscription is no error. An unsigned request, as by the link in a message, ends a
-//! subscription unless it was confirmed with `AuthenticateOnUnsubscribe`. Unless the subscription's owner signed the
-//! request, an HTTP endpoint gets an `UnsubscribeConfirmation`, with which it can subscribe again.
+//! `Unsubscribe`. Succeeds if the subscription does not exist. An unsigned request, such as one from the link in a
+//! message, deletes a subscription unless it was confirmed with `AuthenticateOnUnsubscribe`. Unless the subscription's
+//! owner signed the request, an HTTP endpoint receives an `UnsubscribeConfirmation`, with which it can subscribe again.
 //!
-//! A subscription's delivery queue is deleted with it. So the `UnsubscribeConfirmation` is sent through a new
-//! subscription, and its token confirms that one. Unless confirmed, it expires like any unconfirmed subscription.
+//! A subscription's delivery queue is deleted with it. The `UnsubscribeConfirmation` is therefore sent through a new
+//! pending subscription, which its token confirms. Otherwise that subscription expires like any unconfirmed one.
 
 use levada_broker::Topic;
 use levada_engine::Catalog;
@@ -55,7 +55,7 @@ pub(super) async fn call(
                     forget: true,
                     ..Replay::default()
                 };
-                // If this fails, the topic's partition keeps a few bytes of the replay until the topic is deleted.
+                // If this fails, the topic partition retains a few bytes of replay state until the topic is deleted.
                 let _ = cx.broker.replay(&topic, forget).await;
             }
             Ok(NoResult {})
@@ -93,7 +93,7 @@ async fn notify(
         .map_err(refusal::of_route)?
         .map_err(|other| refusal::of_change(other, "a subscription"))?;
     if subscribed.existed {
-        // Another request has subscribed the endpoint again already.
+        // Another request has already resubscribed the endpoint.
         return Ok(());
     }
     confirmation::send_unsubscribe_confirmation(cx, topic, &subscribed.row, ended_arn).await

@@ -1,5 +1,5 @@
-//! The outbox: what would have left the broker, or copies of what did. It is one for all accounts and regions, as is whoever operates
-//! the node.
+//! Admin views of the outbox, which has messages without a configured transport, and copies of sent ones. It is shared
+//! by all accounts and regions, so only the operator can read it.
 
 use bytes::Bytes;
 use levada_admin_model::outbox::{Entry, EntryDetails, EntryList};
@@ -10,22 +10,22 @@ use serde_json::{Value, json};
 use crate::deliver::OUTBOX_KEPT;
 use levada_host::admin::{PAGE, ViewError};
 
-/// What the names of its views begin with.
+/// The name prefix of the outbox views.
 pub(super) const KIND: &str = "outbox/";
 
-/// Everything that may be asked of it.
+/// The parameters of all outbox views.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct Request {
-    /// Of one entry; without it the last one is shown.
+    /// The entry to show. The default is the latest.
     id: Option<String>,
-    /// Where an earlier answer ended.
+    /// The cursor from the previous response.
     after: Option<String>,
-    /// Only what came since, in milliseconds since the epoch.
+    /// Selects only entries since this time, in milliseconds since the epoch.
     since_ms: Option<u64>,
 }
 
-/// What is to be seen; none if there is no such view.
+/// Returns the named view, or `None` if there is no such view.
 pub(super) async fn see(
     broker: &Broker,
     name: &str,
@@ -40,7 +40,7 @@ pub(super) async fn see(
     }))
 }
 
-/// What came before is there no more, whether or not it was taken away.
+/// The retention cutoff. Older entries are hidden even if they have not been deleted yet.
 fn oldest_ms(broker: &Broker) -> u64 {
     let kept_ms = u64::try_from(OUTBOX_KEPT.as_millis()).unwrap_or(u64::MAX);
     broker.now_ms().saturating_sub(kept_ms)

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::deliver::endpoint_shown;
 use crate::filters::Sample;
 
-/// Topics and subscriptions that are looked at for those that fail.
+/// Maximum number of topics and subscriptions that `topics/failing` scans.
 const LOOKED_AT_MAX: usize = 20_000;
 
 /// A page of topics.
@@ -123,7 +123,7 @@ pub(super) fn subscription(
     }
 }
 
-/// Which subscriptions of a topic would get a message, and whether another filter policy would let it pass.
+/// Reports which subscriptions would receive a sample message, and whether a draft filter policy matches it.
 pub(super) async fn try_sample(
     expressions: &Expressions,
     scope: &Scope,
@@ -174,7 +174,7 @@ fn test_filters(
     }))
 }
 
-/// Subscriptions of all topics whose last delivery failed, and none since.
+/// Lists the subscriptions of all topics whose latest delivery failed.
 pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
     let broker = &scope.broker;
     let mut found = Vec::new();
@@ -209,7 +209,7 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
     })
 }
 
-/// Of all parts the last attempt that failed, and whether a message was delivered after it.
+/// Returns the latest failure across all queue partitions, and whether a message was delivered after it.
 fn last_error(queue: QueueId, holds: &Holds) -> Option<model::DeliveryError> {
     let parts = holds.get(&queue)?.iter();
     let failures: Vec<&DeliveryFailure> = parts.filter_map(|p| p.failure.as_ref()).collect();
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_error_is_that_of_the_part_that_failed_last() {
+    fn last_error_is_latest_failure_across_partitions() {
         let part = |n: u32, failure: Option<(u64, Option<u64>)>| QueuePart {
             partition: PartitionId(n),
             leader: None,
@@ -251,7 +251,7 @@ mod tests {
             failure: failure.map(|(at, delivered_at)| DeliveryFailure {
                 at: Timestamp::from_millis(at),
                 status: None,
-                detail: format!("of part {n}"),
+                detail: format!("of partition {n}"),
                 delivered_at: delivered_at.map(Timestamp::from_millis),
             }),
         };
@@ -264,7 +264,7 @@ mod tests {
         let failed = Some((20, false));
         assert_eq!(told(vec![first(), part(2, Some((20, None)))]), failed);
         assert_eq!(told(vec![first(), part(2, None)]), Some((10, true)));
-        // An endpoint that got a message of another part is well again.
+        // A later delivery from another partition shows that the endpoint has recovered.
         let later = part(1, Some((10, Some(25))));
         let well = Some((20, true));
         assert_eq!(told(vec![later, part(2, Some((20, None)))]), well);

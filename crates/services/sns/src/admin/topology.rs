@@ -76,7 +76,7 @@ fn edge(host: &Host, account: AccountId, topic: &str, row: &Subscription, parts:
         role: row.attribute("SubscriptionRoleArn"),
         ..SENDER.route(account, topic, &status.endpoint)
     };
-    // One part of a delivery queue retains its error when the next message succeeds in another part.
+    // One partition of a delivery queue retains its error when the next message succeeds in another.
     let has_recovered = status.backlog == Some(0)
         && matches!(&*row.protocol, "http" | "https" | "lambda" | "firehose")
         && host.deliveries.failure(topic, &status.endpoint).is_none();

@@ -13,9 +13,9 @@ pub struct AddPermissionRequest {
     pub topic_arn: String,
     /// The statement's `Sid`.
     pub label: String,
-    /// The accounts that are allowed.
+    /// The accounts that are granted access.
     pub aws_account_ids: Vec<String>,
-    /// What they are allowed to do, without `SNS:`.
+    /// The allowed actions, without the `SNS:` prefix.
     pub action_names: Vec<String>,
 }
 
@@ -36,7 +36,7 @@ impl Shape for AddPermissionRequest {
     fn check(&self) -> Result<(), SnsError> {
         self.topic()?;
         check_label(&self.label)?;
-        // Empty lists: from memory.
+        // The errors for empty lists are not verified against AWS.
         if self.aws_account_ids.is_empty() {
             return Err(SnsError::invalid_parameter("AWSAccountId"));
         }
@@ -54,7 +54,7 @@ impl Shape for AddPermissionRequest {
     }
 }
 
-/// 1 to 80 letters, digits, dashes and underscores. From memory.
+/// Checks for 1 to 80 letters, digits, dashes and underscores. Not verified against AWS.
 pub(super) fn check_label(label: &str) -> Result<(), SnsError> {
     let ok = (1..=TOPIC_LABEL_LEN_MAX).contains(&label.len())
         && label

@@ -1,5 +1,5 @@
-//! What is said of an attribute that is not what it should be. `CreateTopic` and `Subscribe`, which set several,
-//! say it otherwise than the actions that set one.
+//! Errors for invalid attributes. `CreateTopic` and `Subscribe`, which set several attributes, word them differently
+//! from the actions that set one.
 
 use std::borrow::Cow;
 
@@ -8,22 +8,22 @@ use levada_wire::names::yes_or_no;
 
 use super::SnsError;
 
-/// Why an attribute is refused.
+/// The reason why an attribute is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum AttributeError {
     /// No attribute of this name can be set here.
     Unknown(String),
-    /// Its value is not what it should be.
+    /// The value is invalid.
     Invalid(Cow<'static, str>),
 }
 
 impl AttributeError {
-    /// `NAME: REASON`
+    /// Creates an error with the message `NAME: REASON`.
     pub(super) fn new(name: &str, reason: impl std::fmt::Display) -> Self {
         Self::Invalid(format!("{name}: {reason}").into())
     }
 
-    /// A value that is none of a few.
+    /// The error for a value that is not in the allowed set.
     pub(super) fn not_one_of(name: &str, value: &str, allowed: &str) -> Self {
         Self::new(
             name,
@@ -31,7 +31,7 @@ impl AttributeError {
         )
     }
 
-    /// As an action says it that sets several attributes.
+    /// Converts to the error of an action that sets several attributes.
     pub(super) fn among_several(self) -> SnsError {
         match self {
             Self::Unknown(name) => {
@@ -41,7 +41,7 @@ impl AttributeError {
         }
     }
 
-    /// As an action says it that sets one.
+    /// Converts to the error of an action that sets one attribute.
     pub(super) fn alone(self) -> SnsError {
         match self {
             Self::Unknown(_) => SnsError::invalid_parameter("AttributeName"),
@@ -50,25 +50,26 @@ impl AttributeError {
     }
 }
 
-/// `true` or `false`.
+/// Parses `true` or `false`.
 pub(super) fn flag(name: &str, value: &str) -> Result<bool, AttributeError> {
     yes_or_no(value).ok_or_else(|| AttributeError::not_one_of(name, value, "true or false"))
 }
 
-/// JSON that must be an object.
+/// Parses a JSON object.
 pub(super) fn object(
     name: &str,
     value: &str,
 ) -> Result<serde_json::Map<String, serde_json::Value>, AttributeError> {
     match levada_wire::protocol::tree::from_slice(value.as_bytes()) {
         Ok(serde_json::Value::Object(map)) => Ok(map),
-        // The words are ours.
+        // This message is specific to Levada.
         Ok(_) => Err(AttributeError::new(
             name,
             "failed to parse JSON. Expected an object.",
         )),
         Err(ours) => {
-            // AWS hands on its parser's words. What that one reads and ours does not is said in ours.
+            // AWS returns its JSON parser's message. For input that only `serde_json` rejects, return that error
+            // instead.
             let told = json::compact(value).map_err(|error| error.described(value));
             let why = told.err().unwrap_or_else(|| ours.to_string());
             let reason = format_args!("failed to parse JSON. {why}");

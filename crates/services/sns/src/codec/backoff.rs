@@ -1,25 +1,25 @@
-//! When a delivery that failed is tried again: a policy's numbers, and the delay before each attempt.
+//! The retry policy of failed deliveries, and the delay before each attempt.
 //!
-//! Retries come in four phases, each of which may be empty: at once, after the least delay, after delays that grow
-//! from the least to the greatest, after the greatest. AWS documents the phases and names the functions by which the
-//! delays grow, but gives no formulas; those here begin at the least delay, end at the greatest, and never shrink.
+//! Retries have four phases, each of which may be empty: no delay, minimum delay, backoff from the minimum to the
+//! maximum, and maximum delay. AWS documents the phases and names the backoff functions, but gives no formulas. The
+//! ones here start at the minimum delay, end at the maximum, and never decrease.
 
-/// How the delays of the third phase grow.
+/// How the delay grows in the backoff phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum BackoffFunction {
-    /// By the same each time.
+    /// The increment is constant.
     #[default]
     Linear,
-    /// By one part more each time: 1, 2, 3 parts.
+    /// The increment grows linearly: 1, 2, 3 units.
     Arithmetic,
-    /// By twice as much each time: 1, 2, 4 parts.
+    /// The increment doubles: 1, 2, 4 units.
     Geometric,
-    /// In the same proportion each time.
+    /// The delay is multiplied by a constant factor.
     Exponential,
 }
 
 impl BackoffFunction {
-    /// All of them.
+    /// All backoff functions.
     pub const ALL: &[Self] = &[
         Self::Linear,
         Self::Arithmetic,
@@ -37,7 +37,7 @@ impl BackoffFunction {
         }
     }
 
-    /// By its name in a policy.
+    /// Parses the name that is used in a policy.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|f| f.as_str() == name)
     }
@@ -58,27 +58,27 @@ impl BackoffFunction {
     }
 }
 
-/// How often a delivery is tried again, and when.
+/// How often and when a failed delivery is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
-    /// The least delay, in seconds, 1 or more.
+    /// The minimum delay in seconds, at least 1.
     pub min_delay_target_secs: u32,
-    /// The greatest delay, in seconds, no less than the least.
+    /// The maximum delay in seconds, not less than the minimum.
     pub max_delay_target_secs: u32,
-    /// Retries in all, those of the four phases.
+    /// The total number of retries in all four phases.
     pub num_retries: u32,
-    /// Retries after the greatest delay.
+    /// The number of retries with the maximum delay.
     pub num_max_delay_retries: u32,
-    /// Retries at once.
+    /// The number of immediate retries.
     pub num_no_delay_retries: u32,
-    /// Retries after the least delay.
+    /// The number of retries with the minimum delay.
     pub num_min_delay_retries: u32,
-    /// How the delays between them grow.
+    /// How the delay grows from the minimum to the maximum.
     pub backoff_function: BackoffFunction,
 }
 
 impl RetryPolicy {
-    /// Over HTTP, where nothing else is set.
+    /// The default for HTTP endpoints.
     pub const HTTP_DEFAULT: Self = Self {
         min_delay_target_secs: 20,
         max_delay_target_secs: 20,
@@ -89,7 +89,7 @@ impl RetryPolicy {
         backoff_function: BackoffFunction::Linear,
     };
 
-    /// To what AWS runs itself: SQS, Lambda, Firehose. 100,015 retries within 23 days (documentation).
+    /// The documented policy for AWS-managed endpoints (SQS, Lambda, Firehose): 100,015 retries over 23 days.
     pub const AWS_MANAGED: Self = Self {
         min_delay_target_secs: 1,
         max_delay_target_secs: 20,
@@ -100,7 +100,7 @@ impl RetryPolicy {
         backoff_function: BackoffFunction::Exponential,
     };
 
-    /// To what its users run: mail, text messages, apps on phones. 50 attempts within 6 hours (documentation).
+    /// The documented policy for customer-managed endpoints (email, SMS, mobile push): 50 attempts over 6 hours.
     pub const CUSTOMER_MANAGED: Self = Self {
         min_delay_target_secs: 10,
         max_delay_target_secs: 600,
@@ -111,8 +111,8 @@ impl RetryPolicy {
         backoff_function: BackoffFunction::Exponential,
     };
 
-    /// The delay between attempt `attempt - 1` and attempt `attempt`, in milliseconds. The first attempt is 1 and
-    /// has none; after the last, there is no further.
+    /// Returns the delay between attempts `attempt - 1` and `attempt`, in milliseconds. Attempt 1 has no delay. Returns
+    /// `None` after the last attempt.
     pub fn delay_before_attempt_ms(&self, attempt: u32) -> Option<u64> {
         let Some(retry) = attempt.checked_sub(2) else {
             return Some(0);
@@ -138,7 +138,7 @@ impl RetryPolicy {
         Some((secs * 1000.0).round() as u64)
     }
 
-    /// All delays together, in milliseconds.
+    /// The sum of all delays, in milliseconds.
     pub fn total_delay_ms(&self) -> u64 {
         (2..)
             .map_while(|attempt| self.delay_before_attempt_ms(attempt))
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_is_three_times_after_twenty_seconds() {
+    fn default_policy_retries_three_times_after_twenty_seconds() {
         assert_eq!(delays(&RetryPolicy::HTTP_DEFAULT), [20_000; 3]);
         assert_eq!(
             RetryPolicy::HTTP_DEFAULT.delay_before_attempt_ms(1),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn each_function_fills_the_third_phase() {
+    fn each_backoff_function_gives_expected_delays() {
         for (function, grown) in [
             (BackoffFunction::Linear, [1000, 4750, 8500, 12_250, 16_000]),
             (
@@ -203,7 +203,7 @@ mod tests {
             expected.extend([16_000, 16_000]);
             assert_eq!(delays(&with(function)), expected, "{function:?}");
         }
-        // Geometric steps double; exponential delays keep a proportion.
+        // Geometric increments double; exponential delays have a constant ratio.
         let wide = |function| RetryPolicy {
             min_delay_target_secs: 4,
             ..with(function)
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fixed_policies_take_as_long_as_documented() {
+    fn fixed_policies_have_documented_durations() {
         let day_ms = 86_400_000;
         assert_eq!(RetryPolicy::AWS_MANAGED.total_delay_ms() / day_ms, 23);
         let customer = RetryPolicy::CUSTOMER_MANAGED.total_delay_ms();
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn names_come_back() {
+    fn backoff_function_names_round_trip() {
         for function in BackoffFunction::ALL {
             assert_eq!(
                 BackoffFunction::from_name(function.as_str()),
@@ -242,7 +242,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn delays_never_shrink_and_keep_their_bounds(
+        fn delays_are_non_decreasing_and_within_bounds(
             min in 1u32..100, more in 0u32..3500, no in 0u32..20, least in 0u32..20, grown in 0u32..100,
             most in 0u32..20, function in 0usize..4,
         ) {
@@ -269,7 +269,7 @@ mod tests {
         }
 
         #[test]
-        fn no_numbers_are_too_wild(
+        fn arbitrary_policy_values_do_not_panic(
             min in any::<u32>(), max in any::<u32>(), retries in any::<u32>(), most in any::<u32>(),
             no in any::<u32>(), least in any::<u32>(), attempt in any::<u32>(),
         ) {

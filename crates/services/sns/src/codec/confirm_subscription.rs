@@ -3,22 +3,22 @@
 use super::shape::{Members, Shape};
 use super::{SnsError, TopicArn};
 
-/// Confirms a subscription with the token that its endpoint was sent.
+/// Confirms a subscription with the token that was sent to its endpoint.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ConfirmSubscriptionRequest {
     /// The topic.
     pub topic_arn: String,
     /// The token.
     pub token: String,
-    /// Whether only a signed request shall end the subscription. Counts in a signed request only.
+    /// Whether unsubscribing requires a signed request. Ignored unless this request is signed.
     pub authenticate_on_unsubscribe: bool,
 }
 
 impl ConfirmSubscriptionRequest {
-    /// The topic's ARN, taken apart.
+    /// Parses the topic ARN.
     pub fn topic(&self) -> Result<TopicArn, SnsError> {
         TopicArn::parse(&self.topic_arn, "TopicArn")
-            // Recorded of AWS: it says so of an ARN that has enough elements.
+            // Recorded from AWS: this is its error for an invalid ARN with enough components.
             .map_err(|e| match &*e.message {
                 "Invalid parameter: TopicArn" => SnsError::invalid_parameter("Topic"),
                 _ => e,

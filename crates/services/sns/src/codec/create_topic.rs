@@ -9,21 +9,21 @@ use super::tags::{Tag, check_tags, read_tags};
 use super::topic_attributes::among_several;
 use super::{SnsError, TopicAttributes, TopicName, data_protection};
 
-/// Makes a topic, or finds the one that has this name and these attributes.
+/// Creates a topic, or returns the existing topic with the same name and attributes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateTopicRequest {
     /// The name.
     pub name: String,
-    /// As sent; [`Self::topic_attributes`] reads them.
+    /// The raw attributes, which [`Self::topic_attributes`] parses.
     pub attributes: BTreeMap<String, String>,
     /// Tags.
     pub tags: Vec<Tag>,
-    /// What may not be in messages.
+    /// The data protection policy, as JSON.
     pub data_protection_policy: Option<String>,
 }
 
 impl CreateTopicRequest {
-    /// The name, which is a FIFO topic's if and only if the attributes say that it is one.
+    /// Parses the name, which must end in `.fifo` if and only if the attributes specify a FIFO topic.
     pub fn topic_name(&self) -> Result<TopicName, SnsError> {
         let is_declared = self.attributes.get("FifoTopic").map(|v| yes_or_no(v));
         let name: TopicName = self.name.parse()?;
@@ -34,13 +34,13 @@ impl CreateTopicRequest {
         }
     }
 
-    /// Whether the topic of this name that exists is another than was asked for. What the request leaves out does not
-    /// count, and whether one could be made with these attributes does not either.
+    /// Whether the existing topic differs from the request. Omitted attributes are ignored, and the requested
+    /// attributes are not validated.
     pub fn differs_from(&self, existing: &TopicAttributes) -> bool {
         TopicAttributes::from_stored(&self.attributes).differs_from(existing)
     }
 
-    /// The attributes, read and checked against a topic of this name. AWS looks for the topic first.
+    /// Parses the attributes and validates them against the topic name. AWS checks for an existing topic first.
     pub fn topic_attributes(&self) -> Result<TopicAttributes, SnsError> {
         let fifo = self.name.ends_with(".fifo");
         among_several(TopicAttributes::for_create(&self.attributes, fifo))

@@ -1,4 +1,4 @@
-//! `GetDataProtectionPolicy` and `PutDataProtectionPolicy`: what may not be in a topic's messages.
+//! `GetDataProtectionPolicy` and `PutDataProtectionPolicy`.
 
 use levada_types::limits::DATA_PROTECTION_POLICY_LEN_MAX;
 use levada_wire::protocol::xml::XmlWriter;
@@ -7,14 +7,14 @@ use super::SnsError;
 use super::shape::{Answer, Members, Shape};
 
 topic_request! {
-    /// Asks for a topic's data protection policy.
+    /// Requests a topic's data protection policy.
     GetDataProtectionPolicyRequest, resource_arn, "ResourceArn"
 }
 
 /// A topic's data protection policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GetDataProtectionPolicyResponse {
-    /// Its JSON, if it has one.
+    /// The policy as JSON, if the topic has one.
     pub data_protection_policy: Option<String>,
 }
 
@@ -36,7 +36,7 @@ impl Answer for GetDataProtectionPolicyResponse {
 pub struct PutDataProtectionPolicyRequest {
     /// The topic.
     pub resource_arn: String,
-    /// The policy's JSON; empty takes it away.
+    /// The policy as JSON. An empty string removes it.
     pub data_protection_policy: String,
 }
 
@@ -56,7 +56,8 @@ impl Shape for PutDataProtectionPolicyRequest {
     }
 }
 
-/// A JSON object of bounded length, or nothing. Wordings from memory.
+/// Checks that the policy is empty, or a JSON object within the length limit. The messages are not verified against
+/// AWS.
 pub(super) fn check_policy(policy: &str) -> Result<(), SnsError> {
     const PARAMETER: &str = "DataProtectionPolicy";
     if policy.is_empty() {

@@ -1,6 +1,6 @@
 //! `DeleteTopic`.
 
 topic_request! {
-    /// Deletes a topic and its subscriptions. A topic that is not there is no error.
+    /// Deletes a topic and its subscriptions. Succeeds if the topic does not exist.
     DeleteTopicRequest, topic_arn, "TopicArn"
 }

@@ -1,9 +1,9 @@
-//! Delivery policies: JSON in an attribute of a topic or a subscription that says how HTTP deliveries are retried,
-//! how many there are a second, and of what content type they are.
+//! Delivery policies: a JSON attribute of a topic or subscription that sets the retries, rate limit and content type of
+//! HTTP deliveries.
 //!
-//! AWS answers a policy not as it was set but in a form of its own, which [`TopicDeliveryPolicy::to_text`] and
-//! [`DeliveryPolicy::to_text`] give. What applies to a subscription is computed section by section: its own, else
-//! its topic's, else AWS's default. [`RetryPolicy`] has the delays.
+//! AWS returns a policy in a normalized form, which [`TopicDeliveryPolicy::to_text`] and [`DeliveryPolicy::to_text`]
+//! produce. The effective policy is computed per section: the subscription's, else the topic's, else AWS's default.
+//! [`RetryPolicy`] computes the delays.
 
 use levada_wire::names::yes_or_no;
 use serde::Serialize;
@@ -19,15 +19,15 @@ use super::delivery_sections::{
 /// A subscription's delivery policy, as set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeliveryPolicy {
-    /// Retries.
+    /// The retry policy.
     pub healthy_retry_policy: Option<RetryPolicyInput>,
-    /// Deliveries a second.
+    /// The rate limit.
     pub throttle_policy: Option<ThrottlePolicy>,
-    /// Content type.
+    /// The content type.
     pub request_policy: Option<RequestPolicy>,
 }
 
-/// As AWS writes a subscription's policy: what is not set is null.
+/// A subscription's policy as AWS serializes it, with null for unset sections.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SubscriptionText<'a> {
@@ -45,7 +45,7 @@ impl SubscriptionText<'_> {
 }
 
 impl DeliveryPolicy {
-    /// From an attribute's value.
+    /// Parses the attribute value.
     pub(super) fn parse(text: &str) -> Result<Self, AttributeError> {
         let map = object(NAME, text)?;
         members(
@@ -77,7 +77,7 @@ impl DeliveryPolicy {
         })
     }
 
-    /// As `GetSubscriptionAttributes` answers it.
+    /// Formats the policy as `GetSubscriptionAttributes` returns it.
     pub fn to_text(&self) -> String {
         let retry = self.healthy_retry_policy.map(|input| input.effective());
         SubscriptionText {
@@ -94,13 +94,13 @@ impl DeliveryPolicy {
 /// A topic's delivery policy, as set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicDeliveryPolicy {
-    /// Retries of subscriptions that set none.
+    /// The default retry policy of subscriptions.
     pub default_healthy_retry_policy: Option<RetryPolicyInput>,
-    /// Whether subscriptions' own policies do not count.
+    /// Whether the policies of subscriptions are ignored.
     pub disable_subscription_overrides: bool,
-    /// Deliveries a second to each subscription that sets none.
+    /// The default rate limit of each subscription.
     pub default_throttle_policy: Option<ThrottlePolicy>,
-    /// Content type of subscriptions that set none.
+    /// The default content type of subscriptions.
     pub default_request_policy: Option<RequestPolicy>,
 }
 
@@ -122,7 +122,7 @@ struct TopicHttpText<'a> {
 }
 
 impl TopicDeliveryPolicy {
-    /// From an attribute's value; none, if there is nothing in it.
+    /// Parses the attribute value. Returns `None` for an empty policy.
     pub(super) fn parse(text: &str) -> Result<Option<Self>, AttributeError> {
         let map = object(NAME, text)?;
         members("", &map, &["http"])?;
@@ -167,7 +167,7 @@ impl TopicDeliveryPolicy {
         }))
     }
 
-    /// As `GetTopicAttributes` answers `DeliveryPolicy`.
+    /// Formats the `DeliveryPolicy` attribute of `GetTopicAttributes`.
     pub fn to_text(&self) -> String {
         self.write(
             self.default_healthy_retry_policy,
@@ -175,7 +175,7 @@ impl TopicDeliveryPolicy {
         )
     }
 
-    /// As `GetTopicAttributes` answers `EffectiveDeliveryPolicy`.
+    /// Formats the `EffectiveDeliveryPolicy` attribute of `GetTopicAttributes`.
     pub fn to_effective_text(&self) -> String {
         let effective = EffectiveDeliveryPolicy::of(self, &DeliveryPolicy::default());
         self.write(
@@ -197,19 +197,19 @@ impl TopicDeliveryPolicy {
     }
 }
 
-/// What applies to a subscription.
+/// The policy that applies to a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectiveDeliveryPolicy {
-    /// Retries.
+    /// The retry policy.
     pub retry: RetryPolicy,
-    /// Deliveries a second; as many as come, if there is none.
+    /// The rate limit; `None` means unlimited.
     pub throttle: Option<ThrottlePolicy>,
-    /// Content type.
+    /// The content type.
     pub request: RequestPolicy,
 }
 
 impl EffectiveDeliveryPolicy {
-    /// Of a subscription with its policy to a topic with its own. An empty policy stands for none.
+    /// Combines the policies of a topic and a subscription. Pass an empty policy for one that is not set.
     pub fn of(topic: &TopicDeliveryPolicy, subscription: &DeliveryPolicy) -> Self {
         let none = DeliveryPolicy::default();
         let own = if topic.disable_subscription_overrides {
@@ -233,7 +233,7 @@ impl EffectiveDeliveryPolicy {
         }
     }
 
-    /// As `GetSubscriptionAttributes` answers `EffectiveDeliveryPolicy`.
+    /// Formats the `EffectiveDeliveryPolicy` attribute of `GetSubscriptionAttributes`.
     pub fn to_text(&self) -> String {
         SubscriptionText {
             healthy_retry_policy: Some(RetryPolicyInput::full(&self.retry)),
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn other_sections() {
+    fn throttle_request_and_unknown_sections_are_validated() {
         let parse = |text: &str| DeliveryPolicy::parse(text);
         assert!(parse(r#"{"throttlePolicy":{"maxReceivesPerSecond":1}}"#).is_ok());
         assert!(refusal(parse(r#"{"throttlePolicy":{"maxReceivesPerSecond":0}}"#)).ends_with(
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_those_that_aws_recorded() {
+    fn serialized_policies_match_aws_recordings() {
         let own = DeliveryPolicy::parse(
             r#"{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":1,"numRetries":0},"throttlePolicy":{"maxReceivesPerSecond":1000}}"#,
         )
@@ -333,7 +333,7 @@ mod tests {
             effective.to_text(),
             text(r#"{"headerContentType":"application/json"}"#)
         );
-        // What was written is read as what it was.
+        // The serialized form round-trips.
         assert_eq!(
             DeliveryPolicy::parse(&own.to_text()).unwrap().to_text(),
             own.to_text()
@@ -344,9 +344,9 @@ mod tests {
         );
     }
 
-    /// As CloudFormation writes them.
+    /// CloudFormation writes them as strings.
     #[test]
-    fn numbers_and_truth_may_be_texts() {
+    fn numbers_and_booleans_are_accepted_as_strings() {
         let policy = |number: &str, flag: &str| {
             let text = format!(
                 "{{\"http\":{{\"defaultThrottlePolicy\":{{\"maxReceivesPerSecond\":{number}}},\"disableSubscriptionOverrides\":{flag}}}}}"
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_can_forbid_overrides() {
+    fn topic_can_disable_subscription_overrides() {
         let topic = |disabled: bool| {
             TopicDeliveryPolicy::parse(&format!(
                 "{{\"http\":{{\"defaultHealthyRetryPolicy\":{{\"numRetries\":7}},\"disableSubscriptionOverrides\":{disabled},\"defaultThrottlePolicy\":{{\"maxReceivesPerSecond\":5}}}}}}"

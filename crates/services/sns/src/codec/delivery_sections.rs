@@ -1,5 +1,5 @@
-//! The sections of a delivery policy: how deliveries are retried, how many there are a second, and of what content type
-//! they are. A topic's policy and a subscription's have the same, under other names.
+//! The sections of a delivery policy: retries, rate limit and content type. Topic and subscription policies have the
+//! same sections under different names.
 
 use levada_types::limits::{DELIVERY_RETRIES_MAX, DELIVERY_RETRY_SECS_MAX};
 use serde::{Serialize, Serializer};
@@ -8,11 +8,11 @@ use serde_json::{Map, Value};
 use super::attribute_error::AttributeError;
 use super::{BackoffFunction, RetryPolicy};
 
-/// The attribute.
+/// The attribute name.
 pub(super) const NAME: &str = "DeliveryPolicy";
-/// Of deliveries whose policy has none.
+/// The content type if the policy sets none.
 pub(super) const CONTENT_TYPE_DEFAULT: &str = "text/plain; charset=UTF-8";
-/// What `headerContentType` can be, parameters aside (documentation).
+/// The documented values of `headerContentType`, without parameters.
 pub(super) const CONTENT_TYPES: &[&str] = &[
     "application/atom+xml",
     "application/json",
@@ -28,29 +28,29 @@ pub(super) const CONTENT_TYPES: &[&str] = &[
     "text/xml",
 ];
 
-/// `healthyRetryPolicy`, as set: what is left out is absent.
+/// `healthyRetryPolicy` as it was set. Omitted fields are `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RetryPolicyInput {
-    /// The least delay, in seconds.
+    /// The minimum delay, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_delay_target: Option<u32>,
-    /// The greatest delay, in seconds.
+    /// The maximum delay, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_delay_target: Option<u32>,
-    /// Retries in all.
+    /// The total number of retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub num_retries: Option<u32>,
-    /// Retries after the greatest delay.
+    /// The number of retries with the maximum delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub num_max_delay_retries: Option<u32>,
-    /// Retries at once.
+    /// The number of immediate retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub num_no_delay_retries: Option<u32>,
-    /// Retries after the least delay.
+    /// The number of retries with the minimum delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub num_min_delay_retries: Option<u32>,
-    /// How the delays grow between them.
+    /// How the delay grows from the minimum to the maximum.
     #[serde(
         skip_serializing_if = "Option::is_none",
         serialize_with = "function_name"
@@ -66,7 +66,7 @@ fn function_name<S: Serializer>(
 }
 
 impl RetryPolicyInput {
-    /// What it comes to with AWS's defaults.
+    /// Returns the policy with AWS's defaults filled in.
     pub fn effective(&self) -> RetryPolicy {
         let default = RetryPolicy::HTTP_DEFAULT;
         RetryPolicy {
@@ -84,7 +84,7 @@ impl RetryPolicyInput {
         }
     }
 
-    /// Every number of a policy.
+    /// Converts a complete policy, setting every field.
     pub(super) fn full(policy: &RetryPolicy) -> Self {
         Self {
             min_delay_target: Some(policy.min_delay_target_secs),
@@ -97,7 +97,7 @@ impl RetryPolicyInput {
         }
     }
 
-    /// From a section of a policy. In a subscription's three members must be there.
+    /// Parses a retry section. A subscription's policy has three required members.
     pub(super) fn parse(
         section: &str,
         map: &Map<String, Value>,
@@ -162,7 +162,7 @@ impl RetryPolicyInput {
             let reason = "must be greater than or equal to the total of numNoDelayRetries, numMinDelayRetries and numMaxDelayRetries";
             return Err(refuse(section, "numRetries", reason));
         }
-        // Documented; the wording is from memory.
+        // The limit is documented, but the message is not verified against AWS.
         if policy.total_delay_ms() > u64::from(DELIVERY_RETRY_SECS_MAX) * 1000 {
             let reason = format!(
                 "{section}: the delays of all retries must total no more than {DELIVERY_RETRY_SECS_MAX} seconds"
@@ -177,7 +177,7 @@ impl RetryPolicyInput {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ThrottlePolicy {
-    /// Deliveries a second to one subscription, 1 or more. The model of AWS knows no greatest number.
+    /// Maximum deliveries per second to one subscription, at least 1. The AWS model has no upper bound.
     pub max_receives_per_second: u32,
 }
 
@@ -229,13 +229,13 @@ impl RequestPolicy {
     }
 }
 
-/// Of a member of a section, or of the policy if the section is empty.
+/// The error for a member of `section`, or of the policy itself if `section` is empty.
 pub(super) fn refuse(section: &str, member: &str, reason: &str) -> AttributeError {
     let dot = if section.is_empty() { "" } else { "." };
     AttributeError::new(NAME, format_args!("{section}{dot}{member} {reason}"))
 }
 
-/// That a section has no members but those. From memory.
+/// Checks that a section has no unknown members. Not verified against AWS.
 pub(super) fn members(
     section: &str,
     map: &Map<String, Value>,
@@ -254,7 +254,7 @@ pub(super) fn members(
     }
 }
 
-/// A section of a policy; null is as good as none.
+/// Returns a section of a policy. Null counts as absent.
 pub(super) fn section<'a>(
     map: &'a Map<String, Value>,
     name: &str,
@@ -266,7 +266,7 @@ pub(super) fn section<'a>(
     }
 }
 
-/// A whole number within bounds; as a text, too, which is how CloudFormation writes numbers.
+/// Parses an integer within bounds. Also accepts a string, which is how CloudFormation writes numbers.
 fn number(
     section: &str,
     map: &Map<String, Value>,
@@ -278,15 +278,15 @@ fn number(
         None | Some(Value::Null) => return Ok(None),
         Some(value) => value,
     };
-    let refuse = |reason: &str| refuse(section, name, reason);
+    let reject = |reason: &str| refuse(section, name, reason);
     let written = value.as_str().and_then(|text| text.parse().ok());
     let number = value.as_f64().or(written).filter(|n| n.fract() == 0.0);
-    let number = number.ok_or_else(|| refuse("must be an integer"))?;
+    let number = number.ok_or_else(|| reject("must be an integer"))?;
     if number < f64::from(least) {
-        return Err(refuse(&format!("must be greater than or equal to {least}")));
+        return Err(reject(&format!("must be greater than or equal to {least}")));
     }
     if number > f64::from(most) {
-        return Err(refuse(&format!("must be less than or equal to {most}")));
+        return Err(reject(&format!("must be less than or equal to {most}")));
     }
     Ok(Some(number as u32))
 }
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn each_number_at_its_bounds_and_over() {
+    fn numbers_are_accepted_at_bounds_and_rejected_beyond() {
         let with = |member: &str, value: &str| {
             let mut numbers = vec![
                 ("minDelayTarget", "1"),
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_fit_together() {
+    fn inconsistent_retry_values_are_rejected() {
         let of = |min: u32, max: u32, retries: u32, no: u32| {
             retry(&format!(
                 "{{\"minDelayTarget\":{min},\"maxDelayTarget\":{max},\"numRetries\":{retries},\"numNoDelayRetries\":{no}}}"

@@ -1,39 +1,39 @@
-//! The protocols of subscriptions, and what an endpoint of each looks like.
+//! Subscription protocols, and the validation of their endpoints.
 
 use http::Uri;
 
 use super::{PlatformEndpointArn, SnsError, arn};
 
-/// Characters in a mail address (RFC 5321).
+/// Maximum length of an email address (RFC 5321).
 const EMAIL_LEN_MAX: usize = 254;
-/// Digits of a phone number with its country (E.164).
+/// Maximum digits in a phone number, including the country code (E.164).
 const PHONE_DIGITS_MAX: usize = 15;
 
 /// How a subscription's messages are delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SubscriptionProtocol {
-    /// By HTTP POST.
+    /// HTTP POST.
     Http,
-    /// By HTTPS POST.
+    /// HTTPS POST.
     Https,
-    /// By mail, as text.
+    /// Email, as plain text.
     Email,
-    /// By mail, as JSON.
+    /// Email, as JSON.
     EmailJson,
-    /// To a phone, as a text message.
+    /// An SMS message.
     Sms,
-    /// To a queue.
+    /// An SQS queue.
     Sqs,
-    /// To an app on a phone.
+    /// A mobile push notification.
     Application,
-    /// To a function.
+    /// A Lambda function.
     Lambda,
-    /// To a delivery stream.
+    /// A Firehose delivery stream.
     Firehose,
 }
 
 impl SubscriptionProtocol {
-    /// All of them.
+    /// All protocols.
     pub const ALL: &[Self] = &[
         Self::Http,
         Self::Https,
@@ -46,7 +46,7 @@ impl SubscriptionProtocol {
         Self::Firehose,
     ];
 
-    /// The name on the wire, which is also its key in a message of several.
+    /// The wire name, which is also the protocol's key in a `MessageStructure=json` message.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -61,7 +61,7 @@ impl SubscriptionProtocol {
         }
     }
 
-    /// By its name on the wire.
+    /// Parses the wire name.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|p| p.as_str() == name)
     }
@@ -71,7 +71,7 @@ impl SubscriptionProtocol {
         matches!(self, Self::Http | Self::Https)
     }
 
-    /// Whether the message alone can be delivered, without the JSON around it.
+    /// Whether the protocol supports raw message delivery, without the JSON envelope.
     pub const fn can_be_raw(self) -> bool {
         matches!(self, Self::Http | Self::Https | Self::Sqs | Self::Firehose)
     }
@@ -81,7 +81,7 @@ impl SubscriptionProtocol {
         matches!(self, Self::Sqs | Self::Lambda | Self::Firehose)
     }
 
-    /// Whether an endpoint must confirm a subscription, even if its owner is the topic's.
+    /// Whether the endpoint must confirm a subscription, even if the topic's owner created it.
     pub const fn needs_confirmation(self) -> bool {
         matches!(
             self,
@@ -89,7 +89,7 @@ impl SubscriptionProtocol {
         )
     }
 
-    /// Whether the endpoint is one of this protocol, for a topic that is FIFO or is not.
+    /// Checks that the endpoint is valid for this protocol and topic type.
     pub fn check_endpoint(self, endpoint: &str, fifo_topic: bool) -> Result<(), SnsError> {
         let refuse = |what: &str| Err(SnsError::invalid_parameter(what));
         match self {
@@ -112,7 +112,7 @@ impl SubscriptionProtocol {
                 return refuse("SQS endpoint ARN");
             }
             Self::Sqs if endpoint.ends_with(".fifo") && !fifo_topic => {
-                // AWS says it twice.
+                // AWS repeats the "Invalid parameter" prefix.
                 return refuse(
                     "Invalid parameter: Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS topics",
                 );
@@ -129,7 +129,7 @@ impl SubscriptionProtocol {
             _ => {}
         }
         if fifo_topic && self != Self::Sqs {
-            // Documented; the wording is from memory.
+            // The rule is documented, but the message is not verified against AWS.
             return refuse(
                 "Invalid parameter: Protocol Reason: Only SQS queues can be subscribed to FIFO topics",
             );
@@ -138,7 +138,7 @@ impl SubscriptionProtocol {
     }
 }
 
-/// A URL with a host, without a fragment, and without a user's name unless it has a password too.
+/// Whether the text is a URL with a host and no fragment. A user name requires a password.
 fn is_url(text: &str) -> bool {
     let Ok(uri) = text.parse::<Uri>() else {
         return false;
@@ -146,7 +146,7 @@ fn is_url(text: &str) -> bool {
     !text.contains('#') && uri.host().is_some_and(|host| !host.is_empty())
 }
 
-/// Something, `@`, and a domain. Whether there is such a mailbox its confirmation tells.
+/// Whether the text has the form `local@domain`. Only the confirmation shows whether the mailbox exists.
 fn is_email(text: &str) -> bool {
     let Some((local, domain)) = text.rsplit_once('@') else {
         return false;
@@ -163,7 +163,7 @@ fn is_email(text: &str) -> bool {
     text.len() <= EMAIL_LEN_MAX && ok(local, b"!#$%&'*+/=?^_`{|}~") && ok(domain, b"")
 }
 
-/// A phone number without the dots, dashes and slashes that may stand between its digits; `None` if it is none.
+/// Removes the dots, dashes and slashes between the digits of a phone number. Returns `None` if the number is invalid.
 pub fn phone_number(text: &str) -> Option<String> {
     let digits = text.strip_prefix('+').unwrap_or(text);
     let is_separator = |b: u8| matches!(b, b'.' | b'-' | b'/');
@@ -183,7 +183,7 @@ pub fn phone_number(text: &str) -> Option<String> {
     })
 }
 
-/// Whether it is a phone number that a message can be published to: E.164, 2 to 15 digits, with or without `+`.
+/// Whether the text is an E.164 phone number: 2 to 15 digits, with an optional `+`.
 pub(super) fn is_e164(text: &str) -> bool {
     let digits = text.strip_prefix('+').unwrap_or(text);
     (2..=PHONE_DIGITS_MAX).contains(&digits.len())
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn names_come_back() {
+    fn protocol_names_round_trip() {
         for protocol in P::ALL {
             assert_eq!(P::from_name(protocol.as_str()), Some(*protocol));
         }
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_of_each_protocol() {
+    fn valid_endpoints_are_accepted() {
         let mail = "no.body+x@example.co.uk";
         for (protocol, good) in [
             (P::Http, "http://example.com"),
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_of_none() {
+    fn invalid_endpoints_are_rejected() {
         let mismatch = "Invalid parameter: Endpoint must match the specified protocol";
         for (protocol, bad, message) in [
             (P::Http, "https://example.com", mismatch),
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn fifo_topics_have_queues_only() {
+    fn fifo_topics_accept_only_queues() {
         for queue in ["q", "q.fifo"] {
             let endpoint = format!("arn:aws:sqs:us-east-1:000000000001:{queue}");
             assert_eq!(P::Sqs.check_endpoint(&endpoint, true), Ok(()));
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn phone_numbers() {
+    fn phone_numbers_are_normalized_and_validated() {
         assert_eq!(
             phone_number("+15/55-123.4567").as_deref(),
             Some("+15551234567")

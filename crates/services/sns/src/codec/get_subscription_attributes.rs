@@ -1,7 +1,7 @@
 //! `GetSubscriptionAttributes`.
 
 subscription_request! {
-    /// Asks for a subscription's attributes.
+    /// Requests a subscription's attributes.
     GetSubscriptionAttributesRequest, subscription_arn, "SubscriptionArn"
 }
 

@@ -1,7 +1,7 @@
 //! `GetTopicAttributes`.
 
 topic_request! {
-    /// Asks for a topic's attributes.
+    /// Requests a topic's attributes.
     GetTopicAttributesRequest, topic_arn, "TopicArn"
 }
 

@@ -5,38 +5,38 @@ use levada_wire::protocol::xml::XmlWriter;
 use super::shape::Answer;
 
 page_request! {
-    /// Asks for the account's subscriptions.
+    /// Lists the account's subscriptions.
     ListSubscriptionsRequest, "NextToken"
 }
 
 /// A subscription in a listing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subscription {
-    /// Its ARN; [`Subscription::PENDING`] or [`Subscription::DELETED`] while it has none.
+    /// The ARN, or [`Subscription::PENDING`] or [`Subscription::DELETED`].
     pub subscription_arn: String,
-    /// The account that owns it.
+    /// The owner's account.
     pub owner: String,
-    /// How messages go.
+    /// The delivery protocol.
     pub protocol: String,
-    /// Where they go.
+    /// The endpoint that receives messages.
     pub endpoint: String,
     /// The topic.
     pub topic_arn: String,
 }
 
 impl Subscription {
-    /// Instead of the ARN of a subscription that is not confirmed.
+    /// Replaces the ARN of an unconfirmed subscription.
     pub const PENDING: &str = "PendingConfirmation";
-    /// Instead of the ARN of a subscription that was deleted a moment ago.
+    /// Replaces the ARN of a recently deleted subscription.
     pub const DELETED: &str = "Deleted";
 }
 
-/// Subscriptions.
+/// A page of subscriptions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListSubscriptionsResponse {
     /// The subscriptions.
     pub subscriptions: Vec<Subscription>,
-    /// If there are more.
+    /// The token for the next page, if there is one.
     pub next_token: Option<String>,
 }
 

@@ -3,12 +3,12 @@
 use super::shape::{Members, Shape};
 use super::{SnsError, paging};
 
-/// Asks for a topic's subscriptions.
+/// Lists a topic's subscriptions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListSubscriptionsByTopicRequest {
     /// The topic.
     pub topic_arn: String,
-    /// Of the page before.
+    /// The token from the previous page.
     pub next_token: Option<String>,
 }
 

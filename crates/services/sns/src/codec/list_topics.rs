@@ -5,16 +5,16 @@ use levada_wire::protocol::xml::XmlWriter;
 use super::shape::Answer;
 
 page_request! {
-    /// Asks for the account's topics.
+    /// Lists the account's topics.
     ListTopicsRequest, "NextToken"
 }
 
-/// Topics.
+/// A page of topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListTopicsResponse {
-    /// Their ARNs.
+    /// The topic ARNs.
     pub topic_arns: Vec<String>,
-    /// If there are more.
+    /// The token for the next page, if there is one.
     pub next_token: Option<String>,
 }
 

@@ -1,5 +1,5 @@
-//! Message attributes, as SNS takes them: those of SQS with one type more, `String.Array`, and other words for what
-//! is wrong with them. There may be any number of them.
+//! SNS message attributes. Compared with SQS, they have the additional type `String.Array`, different error messages,
+//! and no limit on their number.
 
 use levada_types::limits::MESSAGE_ATTRIBUTE_NAME_LEN_MAX;
 use serde_json::Value;
@@ -32,7 +32,7 @@ pub(super) fn check(attributes: &MessageAttributeMap) -> Result<(), SnsError> {
 fn check_name(name: &str) -> Result<(), SnsError> {
     let refuse = |message: &'static str| Err(SnsError::invalid_value(message));
     if name.is_empty() {
-        // From memory.
+        // Not verified against AWS.
         return refuse("The request must contain non-empty message attribute names.");
     }
     if name.len() > MESSAGE_ATTRIBUTE_NAME_LEN_MAX {
@@ -68,7 +68,7 @@ fn check_value(name: &str, value: &MessageAttributeValue) -> Result<(), SnsError
         ));
     }
     if data_type.len() > MESSAGE_ATTRIBUTE_NAME_LEN_MAX {
-        // From memory.
+        // Not verified against AWS.
         return refuse("Length of message attribute type must be less than 256 bytes.".to_owned());
     }
     let (field, other_is_set) = match base {
@@ -85,7 +85,7 @@ fn check_value(name: &str, value: &MessageAttributeValue) -> Result<(), SnsError
             "The message attribute '{name}' must contain non-empty message attribute value for message attribute type '{data_type}'."
         ));
     }
-    // The wording is from memory.
+    // The message is not verified against AWS.
     match &value.string_value {
         Some(text) if base == "Number" && !is_number(text) => refuse(format!(
             "Could not cast message attribute '{name}' value to number."
@@ -97,7 +97,7 @@ fn check_value(name: &str, value: &MessageAttributeValue) -> Result<(), SnsError
     }
 }
 
-/// A JSON array without arrays or objects in it.
+/// Whether the text is a JSON array without nested arrays or objects.
 fn is_array(text: &str) -> bool {
     let is_plain = |value: &Value| !value.is_array() && !value.is_object();
     matches!(levada_wire::protocol::tree::from_slice(text.as_bytes()), Ok(Value::Array(list)) if list.iter().all(is_plain))
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn names_keep_their_bounds() {
+    fn attribute_names_are_validated() {
         let s = || string("String", "x");
         for good in ["a", "A-b_c.9", "AWS.SNS.SMS.SMSType", &"a".repeat(256)] {
             let map = MessageAttributeMap::from([(good.to_owned(), s())]);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_each_type() {
+    fn attribute_values_are_validated_by_type() {
         for good in [
             string("String", "x"),
             string("String.custom", "x"),

@@ -7,30 +7,30 @@ use serde_json::Value;
 
 use super::{SnsError, SubscriptionProtocol};
 
-/// The key of the text that goes where no other does.
+/// The key of the text for protocols without their own entry.
 const DEFAULT: &str = "default";
 
 /// The texts of one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Messages<'a> {
-    /// One for all.
+    /// One text for all protocols.
     Same(&'a str),
-    /// Those of `MessageStructure=json`, by protocol or platform.
+    /// The texts of `MessageStructure=json`, by protocol or platform.
     ByProtocol(BTreeMap<String, String>),
 }
 
 impl<'a> Messages<'a> {
-    /// Reads a message. A message to one endpoint of a platform may do without `default`.
+    /// Parses a message. A message that is published directly to a platform endpoint may omit `default`.
     pub(super) fn parse(
         message: &'a str,
         structure: Option<&str>,
         needs_default: bool,
     ) -> Result<Self, SnsError> {
         match structure {
-            // The last is how Ansible says that there is no structure.
+            // Ansible sends "string" to mean no structure.
             None | Some("" | "string") => return Ok(Self::Same(message)),
             Some("json") => {}
-            // From memory.
+            // Not verified against AWS.
             Some(_) => return Err(SnsError::invalid_parameter("MessageStructure")),
         }
         let refuse =
@@ -48,7 +48,7 @@ impl<'a> Messages<'a> {
         self.for_key(protocol.as_str())
     }
 
-    /// The text for an endpoint of a platform, such as `GCM`, and whether it is the platform's own.
+    /// Returns the text for a platform, such as `GCM`, and whether it is a platform-specific payload.
     pub fn for_platform(&self, platform: &str) -> (&str, bool) {
         let is_own = match self {
             Self::Same(_) => false,
@@ -57,7 +57,7 @@ impl<'a> Messages<'a> {
         (self.for_key(platform), is_own)
     }
 
-    /// The same of a message to that endpoint alone, which must have a text for it.
+    /// Like `for_platform`, for a direct publish to an endpoint. Fails if the message has no text for it.
     pub fn to_platform(&self, platform: &str) -> Result<(&str, bool), SnsError> {
         let has_text = match self {
             Self::Same(_) => true,
@@ -70,7 +70,7 @@ impl<'a> Messages<'a> {
         Err(SnsError::invalid_parameter(what))
     }
 
-    /// The text for a protocol or a platform, such as `GCM`; the default where it has none.
+    /// Returns the text for a protocol or a platform, such as `GCM`, or else the default text.
     pub fn for_key(&self, key: &str) -> &str {
         match self {
             Self::Same(message) => message,
@@ -82,7 +82,7 @@ impl<'a> Messages<'a> {
     }
 }
 
-/// The members of a JSON object that are texts. The last of equal keys counts; what is no text is passed over.
+/// The string members of a JSON object. The last duplicate key wins, and other types are ignored.
 struct Texts(BTreeMap<String, String>);
 
 impl<'de> Deserialize<'de> for Texts {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_protocol_without_a_text_has_the_default() {
+    fn protocol_without_text_uses_default() {
         let message = r#"{"default":"d","sqs":"q","https":"h","email":"","http":7,"nobody":"n"}"#;
         let texts = json(message).unwrap();
         for (protocol, text) in [
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_awss_recordings_refuse_and_take() {
+    fn structure_validation_matches_aws_recordings() {
         let no_default =
             "Invalid parameter: Message Structure - No default entry in JSON message body";
         let no_json = "Invalid parameter: Message Structure - JSON message body failed to parse";

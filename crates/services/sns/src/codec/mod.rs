@@ -1,8 +1,7 @@
-//! Amazon SNS, API version 2010-03-31: its 42 actions, errors, what subscribers are sent, and how often a delivery
-//! is tried again.
+//! Amazon SNS, API version 2010-03-31: its 42 actions, errors, notification formats and retry policies.
 //!
-//! One file per action, or per handful of actions that are alike, holds the request, the answer and the validation
-//! that needs no topic. Validation that needs one takes [`TopicFacts`]. SNS speaks only the Query protocol.
+//! Each file has the request, the response and the topic-independent validation of one action or a few related ones.
+//! Validation that depends on the topic takes [`TopicFacts`]. SNS supports only the Query protocol.
 
 #[macro_use]
 mod shape;
@@ -113,7 +112,7 @@ use levada_wire::protocol::{Encoded, Protocol, encode_query};
 
 use shape::{Answer, Shape};
 
-/// What a request to SNS has as its `Version`.
+/// The `Version` parameter of SNS requests.
 pub const API_VERSION: &str = "2010-03-31";
 
 pub use levada_wire::sns::sequence_number;
@@ -142,30 +141,30 @@ macro_rules! actions {
         }
 
         impl Request {
-            /// From a form. What violates the model's own constraints is refused here.
+            /// Decodes a form, and checks the constraints of the API model.
             pub fn from_form(action: Action, form: &Form) -> Result<Self, AwsError> {
                 match action { $(Action::$name => shape::from_form(form).map(Self::$name),)* }
             }
 
-            /// The action that it asks for.
+            /// The requested action.
             pub const fn action(&self) -> Action {
                 match self { $(Self::$name(_) => Action::$name,)* }
             }
 
-            /// Everything else that can be said against it without looking at a topic, in AWS's order.
+            /// Runs the remaining checks that do not depend on a topic, in AWS's order.
             pub fn validate(&self) -> Result<(), SnsError> {
                 match self { $(Self::$name(r) => r.check(),)* }
             }
         }
 
-        /// An answer.
+        /// A response.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Response {
             $(#[doc = concat!("To `", stringify!($name), "`")] $name($response),)*
         }
 
         impl Response {
-            /// Encodes the answer, in XML or JSON.
+            /// Encodes the response as XML or JSON.
             pub fn encode(&self, protocol: Protocol, request_id: &str) -> Encoded {
                 match self { $(Self::$name(r) => encode(r, protocol, stringify!($name), request_id),)* }
             }

@@ -1,18 +1,18 @@
-//! One message on its way in, from `Publish` or an entry of `PublishBatch`: what both check.
+//! Validates one message of a `Publish` or `PublishBatch` request.
 
 use levada_types::limits::{GROUP_ID_LEN_MAX, SUBJECT_LEN_MAX, TOPIC_MESSAGE_BYTES_MAX};
 
 use super::message_attribute::{self, MessageAttributeMap};
 use super::{Messages, SnsError};
 
-/// What validation of a message must know of its topic.
+/// The topic settings that message validation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicFacts {
     /// Whether it is a FIFO topic.
     pub fifo: bool,
-    /// Whether a deduplication id is made from the message where none is given.
+    /// Whether a missing deduplication ID is derived from the message.
     pub content_based_deduplication: bool,
-    /// The longest message, and the longest batch: text and attributes.
+    /// The size limit of a message and of a batch, including attributes.
     pub maximum_message_size_bytes: u32,
 }
 
@@ -31,7 +31,8 @@ pub struct Outgoing<'a> {
     pub deduplication_id: Option<&'a str>,
     /// `MessageGroupId`.
     pub group_id: Option<&'a str>,
-    /// Whether a message of several texts must have one for all: it need not, to one endpoint of a platform.
+    /// Whether a `MessageStructure=json` message requires a `default` entry. False for a direct publish to a platform
+    /// endpoint.
     pub needs_default: bool,
 }
 
@@ -49,7 +50,7 @@ impl<'a> Outgoing<'a> {
         Messages::parse(self.message, self.structure, self.needs_default)
     }
 
-    /// Everything that can be said against it without looking at the topic, but its size.
+    /// Runs the checks that do not depend on the topic, except for the size check.
     pub(super) fn check(&self) -> Result<(), SnsError> {
         if self.message.is_empty() {
             return Err(SnsError::invalid_parameter("Empty message"));
@@ -61,7 +62,7 @@ impl<'a> Outgoing<'a> {
         check_id(self.deduplication_id, "MessageDeduplicationId")
     }
 
-    /// That it is no longer than any topic allows.
+    /// Checks the size against the largest limit that any topic can have.
     pub(super) fn check_size(&self) -> Result<(), SnsError> {
         self.check_fits(TOPIC_MESSAGE_BYTES_MAX)
     }
@@ -73,13 +74,13 @@ impl<'a> Outgoing<'a> {
         Ok(())
     }
 
-    /// What depends on the topic. `check` comes first.
+    /// Runs the checks that depend on the topic. Call `check` first.
     pub fn check_against(&self, topic: &TopicFacts) -> Result<(), SnsError> {
         self.check_fits(topic.maximum_message_size_bytes)?;
         self.check_ids_for(topic)
     }
 
-    /// Whether it has the ids that a FIFO topic needs, and none that a standard one must not have.
+    /// Checks that the message has the IDs that a FIFO topic requires, and none that a standard topic forbids.
     pub(super) fn check_ids_for(&self, topic: &TopicFacts) -> Result<(), SnsError> {
         if !topic.fifo {
             if self.deduplication_id.is_some() {
@@ -104,7 +105,7 @@ impl<'a> Outgoing<'a> {
     }
 }
 
-/// 1 to 100 characters, no line breaks or other control characters.
+/// Checks for 1 to 100 characters, without line breaks or other control characters.
 fn check_subject(subject: &str) -> Result<(), SnsError> {
     let fits = (1..=SUBJECT_LEN_MAX).contains(&subject.chars().count());
     if fits && !subject.chars().any(char::is_control) {
@@ -114,7 +115,8 @@ fn check_subject(subject: &str) -> Result<(), SnsError> {
     }
 }
 
-/// A group or deduplication id: 1 to 128 alphanumeric and punctuation characters of ASCII. Wording from memory.
+/// Checks a group or deduplication ID: 1 to 128 ASCII alphanumeric or punctuation characters. The message is not
+/// verified against AWS.
 fn check_id(id: Option<&str>, name: &str) -> Result<(), SnsError> {
     let Some(id) = id else { return Ok(()) };
     let ok = (1..=GROUP_ID_LEN_MAX).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic());

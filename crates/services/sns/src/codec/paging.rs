@@ -1,4 +1,4 @@
-//! Page tokens: opaque texts that clients hand back.
+//! Opaque pagination tokens.
 
 use levada_host::pagination;
 
@@ -6,11 +6,11 @@ use super::SnsError;
 
 pub use levada_host::pagination::encode_token;
 
-/// The last element of the page before; the next begins after it. An empty token is as good as none.
+/// Decodes a token to the last element of the previous page. An empty token counts as absent.
 pub fn decode_token(token: Option<&str>) -> Result<Option<String>, SnsError> {
     token
         .filter(|token| !token.is_empty())
-        // From memory.
+        // Not verified against AWS.
         .map(|token| {
             pagination::decode_token(token).ok_or_else(|| SnsError::invalid_parameter("NextToken"))
         })
@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_come_back() {
+    fn page_tokens_round_trip() {
         let token = encode_token("arn:aws:sns:us-east-1:000000000001:orders");
         let last = decode_token(Some(&token)).unwrap();
         assert_eq!(

@@ -10,7 +10,7 @@ use super::platform_attribute::{EMPTY, check_all, check_flag, invalid, normal, u
 use super::shape::{Answer, Members, Shape, map_size};
 use super::{Attribute, PlatformApplicationArn, SnsError, TopicArn, arn};
 
-/// Platforms that an application can be of. The documentation no longer tells all of them.
+/// The valid platforms of an application. The AWS documentation no longer lists all of them.
 const PLATFORMS: &[&str] = &[
     "ADM",
     "APNS",
@@ -26,7 +26,7 @@ const PLATFORMS: &[&str] = &[
 ];
 
 levada_wire::names! {
-    /// The name of an attribute of a platform's application that can be set.
+    /// The name of a settable attribute of a platform application.
     PlatformApplicationAttributeName {
         ApplePlatformBundleID, ApplePlatformTeamID, Enabled, EventDeliveryFailure, EventEndpointCreated,
         EventEndpointDeleted, EventEndpointUpdated, FailureFeedbackRoleArn, PlatformCredential,
@@ -37,17 +37,17 @@ levada_wire::names! {
 use PlatformApplicationAttributeName as Name;
 
 impl PlatformApplicationAttributeName {
-    /// Whether it is a secret, which is never answered.
+    /// Whether the attribute is a secret, which is never returned.
     pub const fn is_secret(self) -> bool {
         matches!(self, Self::PlatformCredential | Self::PlatformPrincipal)
     }
 }
 
-/// Gives a request the ARN of the application that it is about.
+/// Adds a method that parses the request's application ARN.
 macro_rules! about_application {
     ($request:ident, $field:ident, $member:literal) => {
         impl $request {
-            /// The application's ARN, taken apart.
+            /// Parses the application ARN.
             pub fn application(&self) -> Result<PlatformApplicationArn, SnsError> {
                 PlatformApplicationArn::parse(&self.$field)
             }
@@ -56,19 +56,19 @@ macro_rules! about_application {
 }
 pub(super) use about_application;
 
-/// Makes an application, or finds the one of this name and platform.
+/// Creates an application, or returns the existing one with this name and platform.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreatePlatformApplicationRequest {
     /// The name.
     pub name: String,
-    /// Such as `GCM`.
+    /// The platform, such as `GCM`.
     pub platform: String,
-    /// Names and values, credentials among them.
+    /// The attributes, including credentials.
     pub attributes: BTreeMap<String, String>,
 }
 
 impl CreatePlatformApplicationRequest {
-    /// The attributes as they are kept.
+    /// Returns the attributes in their stored form.
     pub fn application_attributes(&self) -> BTreeMap<String, String> {
         let mut all = normal(&self.attributes);
         all.retain(|_, value| !value.is_empty());
@@ -89,7 +89,7 @@ impl Shape for CreatePlatformApplicationRequest {
     fn check(&self) -> Result<(), SnsError> {
         check_name(&self.name)?;
         if !PLATFORMS.contains(&&*self.platform) {
-            // From memory.
+            // Not verified against AWS.
             return Err(SnsError::invalid_because(
                 "Platform",
                 format_args!("{} is not supported", self.platform),
@@ -97,7 +97,7 @@ impl Shape for CreatePlatformApplicationRequest {
         }
         check_all(&self.attributes, check_attribute)?;
         let is_empty = |name: &str| self.attributes.get(name).is_none_or(String::is_empty);
-        // Google's have no principal.
+        // GCM applications have no principal.
         let principal = (self.platform != "GCM").then_some(Name::PlatformPrincipal);
         let secrets = [Some(Name::PlatformCredential), principal];
         let mut secrets = secrets.into_iter().flatten().map(Name::as_str);
@@ -108,7 +108,7 @@ impl Shape for CreatePlatformApplicationRequest {
     }
 }
 
-/// AWS names the value here, and not the parameter.
+/// Checks an application name. AWS's error contains the value instead of the parameter name.
 fn check_name(name: &str) -> Result<(), SnsError> {
     let is_allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.');
     let reason = if name.is_empty() {
@@ -123,12 +123,12 @@ fn check_name(name: &str) -> Result<(), SnsError> {
     Err(SnsError::invalid_because(name, reason))
 }
 
-/// Reasons from memory.
+/// The error reasons are not verified against AWS.
 fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
     let refuse = |reason: &str| Err(invalid(name, reason));
     match Name::from_name(name).ok_or_else(|| unknown(name))? {
         Name::Enabled => check_flag(name, value),
-        // An empty value takes one of these away.
+        // An empty value removes these attributes.
         _ if value.is_empty() => Ok(()),
         Name::SuccessFeedbackRoleArn | Name::FailureFeedbackRoleArn
             if !arn::is_arn_of(value, "iam", "role/") =>
@@ -155,7 +155,7 @@ arn_answer! {
     CreatePlatformApplicationResponse, platform_application_arn, "PlatformApplicationArn"
 }
 
-/// A request that has nothing but an application.
+/// Defines a request whose only member is an application ARN.
 macro_rules! application_request {
     ($(#[$doc:meta])* $name:ident) => {
         arn_request! {
@@ -166,12 +166,12 @@ macro_rules! application_request {
 }
 
 application_request! {
-    /// Deletes an application. One that is not there is no error.
+    /// Deletes an application. Succeeds if it does not exist.
     DeletePlatformApplicationRequest
 }
 
 application_request! {
-    /// Asks for an application's attributes.
+    /// Requests an application's attributes.
     GetPlatformApplicationAttributesRequest
 }
 
@@ -210,7 +210,7 @@ impl Shape for SetPlatformApplicationAttributesRequest {
 }
 
 impl SetPlatformApplicationAttributesRequest {
-    /// What is to be changed. AWS looks for the application before it looks at that.
+    /// Validates and returns the changes. AWS checks that the application exists first.
     pub fn changes(&self) -> Result<BTreeMap<String, String>, SnsError> {
         check_all(&self.attributes, check_attribute)?;
         Ok(normal(&self.attributes))
@@ -218,7 +218,7 @@ impl SetPlatformApplicationAttributesRequest {
 }
 
 page_request! {
-    /// Asks for the account's applications.
+    /// Lists the account's applications.
     ListPlatformApplicationsRequest, "NextToken"
 }
 
@@ -231,12 +231,12 @@ pub struct PlatformApplication {
     pub attributes: Vec<Attribute>,
 }
 
-/// Applications.
+/// A page of applications.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListPlatformApplicationsResponse {
     /// The applications.
     pub platform_applications: Vec<PlatformApplication>,
-    /// If there are more.
+    /// The token for the next page, if there is one.
     pub next_token: Option<String>,
 }
 

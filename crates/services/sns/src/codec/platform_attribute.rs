@@ -1,5 +1,5 @@
-//! What is said of attributes of applications of platforms and of their endpoints: otherwise than of a topic's, and the same
-//! whichever action sets them.
+//! Validates the attributes of platform applications and endpoints. The errors differ from those of topic attributes,
+//! and are the same for every action.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +7,21 @@ use levada_wire::names::yes_or_no;
 
 use super::SnsError;
 
-/// Why what must have something in it is refused.
+/// The error reason for an empty required value.
 pub(super) const EMPTY: &str = "cannot be empty";
 
-/// None of them has this name.
+/// The error for an unknown attribute name.
 pub(super) fn unknown(name: &str) -> SnsError {
     SnsError::invalid_because("Attributes", format_args!("Invalid attribute name: {name}"))
 }
 
-/// Its value is not what it should be.
+/// The error for an invalid value.
 pub(super) fn invalid(name: &str, reason: impl std::fmt::Display) -> SnsError {
     let reason = format_args!("Invalid value for attribute: {name}: {reason}");
     SnsError::invalid_because("Attributes", reason)
 }
 
-/// The first that `check` refuses.
+/// Checks each attribute, and returns the first error.
 pub(super) fn check_all(
     attributes: &BTreeMap<String, String>,
     check: impl Fn(&str, &str) -> Result<(), SnsError>,
@@ -31,7 +31,7 @@ pub(super) fn check_all(
         .try_for_each(|(name, value)| check(name, value))
 }
 
-/// That it is a yes or a no. The reason is from memory.
+/// Checks for a boolean value. The error reason is not verified against AWS.
 pub(super) fn check_flag(name: &str, value: &str) -> Result<(), SnsError> {
     match yes_or_no(value) {
         Some(_) => Ok(()),
@@ -39,7 +39,7 @@ pub(super) fn check_flag(name: &str, value: &str) -> Result<(), SnsError> {
     }
 }
 
-/// The attributes as they are kept and answered: yes and no in small letters.
+/// Returns the attributes as they are stored and returned, with booleans in lower case.
 pub(super) fn normal(attributes: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut all = attributes.clone();
     if let Some(enabled) = all.get_mut("Enabled")

@@ -18,11 +18,11 @@ levada_wire::names! {
 
 use EndpointAttributeName as Name;
 
-/// Gives a request the ARN of the endpoint that it is about.
+/// Adds a method that parses the request's endpoint ARN.
 macro_rules! about_endpoint {
     ($request:ident, $field:ident, $member:literal) => {
         impl $request {
-            /// The endpoint's ARN, taken apart.
+            /// Parses the endpoint ARN.
             pub fn endpoint(&self) -> Result<PlatformEndpointArn, SnsError> {
                 PlatformEndpointArn::parse(&self.$field, $member)
             }
@@ -30,16 +30,16 @@ macro_rules! about_endpoint {
     };
 }
 
-/// Makes an endpoint of an application, or finds the one that has this token and these attributes.
+/// Creates a platform endpoint, or returns the existing one with the same token and attributes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreatePlatformEndpointRequest {
     /// The application.
     pub platform_application_arn: String,
-    /// What the platform knows the device by.
+    /// The device token.
     pub token: String,
-    /// The caller's own data. As on AWS, the attribute of that name takes precedence.
+    /// Arbitrary user data. As on AWS, the attribute with the same name takes precedence.
     pub custom_user_data: Option<String>,
-    /// As sent; [`Self::endpoint_attributes`] has all of them.
+    /// The raw attributes. [`Self::endpoint_attributes`] returns the complete set.
     pub attributes: BTreeMap<String, String>,
 }
 
@@ -50,7 +50,8 @@ about_application!(
 );
 
 impl CreatePlatformEndpointRequest {
-    /// All attributes of the endpoint: enabled, unless the request says otherwise. AWS looks for the application first.
+    /// Returns all attributes of the endpoint, which is enabled by default. AWS checks that the application exists
+    /// first.
     pub fn endpoint_attributes(&self) -> Result<BTreeMap<String, String>, SnsError> {
         let mut all = normal(&self.attributes);
         all.insert(Name::Token.as_str().to_owned(), self.token.clone());
@@ -84,7 +85,7 @@ impl Shape for CreatePlatformEndpointRequest {
     }
 }
 
-/// The reason of a token is from memory.
+/// The error reason for a token is not verified against AWS.
 fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
     match Name::from_name(name).ok_or_else(|| unknown(name))? {
         Name::Enabled => check_flag(name, value),
@@ -105,12 +106,12 @@ arn_answer! {
 }
 
 arn_request! {
-    /// Deletes an endpoint. One that is not there is no error.
+    /// Deletes an endpoint. Succeeds if it does not exist.
     DeleteEndpointRequest, endpoint_arn, "EndpointArn", about_endpoint, endpoint
 }
 
 arn_request! {
-    /// Asks for an endpoint's attributes.
+    /// Requests an endpoint's attributes.
     GetEndpointAttributesRequest, endpoint_arn, "EndpointArn", about_endpoint, endpoint
 }
 
@@ -145,19 +146,19 @@ impl Shape for SetEndpointAttributesRequest {
 }
 
 impl SetEndpointAttributesRequest {
-    /// What is to be changed. AWS looks for the endpoint before it looks at that.
+    /// Validates and returns the changes. AWS checks that the endpoint exists first.
     pub fn changes(&self) -> Result<BTreeMap<String, String>, SnsError> {
         check_all(&self.attributes, check_attribute)?;
         Ok(normal(&self.attributes))
     }
 }
 
-/// Asks for an application's endpoints.
+/// Lists an application's endpoints.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListEndpointsByPlatformApplicationRequest {
     /// The application.
     pub platform_application_arn: String,
-    /// Of the page before.
+    /// The token from the previous page.
     pub next_token: Option<String>,
 }
 
@@ -190,12 +191,12 @@ pub struct PlatformEndpoint {
     pub attributes: Vec<Attribute>,
 }
 
-/// Endpoints.
+/// A page of endpoints.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListEndpointsByPlatformApplicationResponse {
     /// The endpoints.
     pub endpoints: Vec<PlatformEndpoint>,
-    /// If there are more.
+    /// The token for the next page, if there is one.
     pub next_token: Option<String>,
 }
 

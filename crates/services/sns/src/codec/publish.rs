@@ -8,42 +8,42 @@ use super::message_attribute::{self, MessageAttributeMap};
 use super::shape::{Answer, Members, Shape};
 use super::{Outgoing, PlatformEndpointArn, SnsError, TopicArn, TopicFacts};
 
-/// Sends a message to a topic, to one endpoint of a platform, or to one phone.
+/// Sends a message to a topic, a platform endpoint or a phone number.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PublishRequest {
     /// The topic.
     pub topic_arn: Option<String>,
-    /// A topic, or an endpoint of a platform.
+    /// The ARN of a topic or a platform endpoint.
     pub target_arn: Option<String>,
-    /// A phone's number.
+    /// The phone number for a direct SMS message.
     pub phone_number: Option<String>,
     /// The message.
     pub message: String,
-    /// Of mails, and in the JSON of other deliveries.
+    /// The email subject, which is also included in the JSON envelope.
     pub subject: Option<String>,
     /// `json`, if the message holds a text for each protocol.
     pub message_structure: Option<String>,
     /// Attributes.
     pub message_attributes: MessageAttributeMap,
-    /// FIFO: what makes it the same as another.
+    /// FIFO only: the deduplication ID.
     pub message_deduplication_id: Option<String>,
-    /// FIFO: what it is ordered within. Standard: the tenant of fair queues.
+    /// The ordering group on a FIFO topic, or the tenant for fair queues on a standard topic.
     pub message_group_id: Option<String>,
 }
 
-/// Whom a message is for.
+/// The destination of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PublishTarget<'a> {
     /// The subscribers of a topic.
     Topic(TopicArn),
-    /// One endpoint of a platform.
+    /// A platform endpoint.
     Endpoint(PlatformEndpointArn),
-    /// One phone.
+    /// A phone number.
     PhoneNumber(&'a str),
 }
 
 impl PublishRequest {
-    /// Whom the message is for.
+    /// Returns the destination of the message.
     pub fn target(&self) -> Result<PublishTarget<'_>, SnsError> {
         match (&self.topic_arn, &self.target_arn, &self.phone_number) {
             (Some(topic), None, None) => {
@@ -64,14 +64,14 @@ impl PublishRequest {
                 "TopicArn or TargetArn",
                 "no value for required parameter",
             )),
-            // From memory.
+            // Not verified against AWS.
             _ => Err(SnsError::invalid_parameter(
                 "Only one of TopicArn, TargetArn and PhoneNumber can be specified",
             )),
         }
     }
 
-    /// The message in it.
+    /// Returns a view of the message.
     pub fn outgoing(&self) -> Outgoing<'_> {
         Outgoing {
             message: &self.message,
@@ -84,7 +84,7 @@ impl PublishRequest {
         }
     }
 
-    /// What depends on the topic. `validate` comes first.
+    /// Runs the checks that depend on the topic. Call `validate` first.
     pub fn check_against(&self, topic: &TopicFacts) -> Result<(), SnsError> {
         self.outgoing().check_against(topic)
     }
@@ -117,19 +117,19 @@ impl Shape for PublishRequest {
         if matches!(target, PublishTarget::PhoneNumber(_))
             && self.message.chars().count() > SMS_LEN_MAX
         {
-            // Documented; the wording is that of other long messages.
+            // The limit is documented. The error message is the one for other oversized messages.
             return Err(SnsError::invalid_parameter("Message too long"));
         }
         Ok(())
     }
 }
 
-/// The message was taken.
+/// The response to `Publish`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PublishResponse {
-    /// Its id.
+    /// The message ID.
     pub message_id: String,
-    /// FIFO: its place.
+    /// FIFO only: the sequence number.
     pub sequence_number: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! `PublishBatch`. What is wrong with one message fails the whole batch, unlike in SQS.
+//! `PublishBatch`. Unlike in SQS, one invalid message fails the whole batch.
 
 use levada_types::limits::{BATCH_ENTRY_ID_LEN_MAX, TOPIC_MESSAGE_BYTES_MAX};
 use levada_wire::batch::{self, BatchFault, BatchResultErrorEntry};
@@ -22,19 +22,19 @@ about_topic!(PublishBatchRequest, topic_arn, "TopicArn");
 /// One message of a batch.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PublishBatchRequestEntry {
-    /// What the answer names it by.
+    /// Identifies the entry in the response.
     pub id: String,
     /// The message.
     pub message: String,
-    /// Of mails, and in the JSON of other deliveries.
+    /// The email subject, which is also included in the JSON envelope.
     pub subject: Option<String>,
     /// `json`, if the message holds a text for each protocol.
     pub message_structure: Option<String>,
     /// Attributes.
     pub message_attributes: MessageAttributeMap,
-    /// FIFO: what makes it the same as another.
+    /// FIFO only: the deduplication ID.
     pub message_deduplication_id: Option<String>,
-    /// FIFO: what it is ordered within. Standard: the tenant of fair queues.
+    /// The ordering group on a FIFO topic, or the tenant for fair queues on a standard topic.
     pub message_group_id: Option<String>,
 }
 
@@ -51,7 +51,7 @@ impl PublishBatchRequestEntry {
         }
     }
 
-    /// The message in it.
+    /// Returns a view of the message.
     pub fn outgoing(&self) -> Outgoing<'_> {
         Outgoing {
             message: &self.message,
@@ -66,7 +66,7 @@ impl PublishBatchRequestEntry {
 }
 
 impl PublishBatchRequest {
-    /// What depends on the topic. `validate` comes first.
+    /// Runs the checks that depend on the topic. Call `validate` first.
     pub fn check_against(&self, topic: &TopicFacts) -> Result<(), SnsError> {
         self.check_fits(topic.maximum_message_size_bytes)?;
         for entry in &self.entries {
@@ -75,7 +75,7 @@ impl PublishBatchRequest {
         Ok(())
     }
 
-    /// Whether all messages together are no longer than one may be.
+    /// Checks the total size of all messages against the limit for one message.
     fn check_fits(&self, bytes_max: u32) -> Result<(), SnsError> {
         let entries = self.entries.iter();
         let total: usize = entries.map(|entry| entry.outgoing().size_bytes()).sum();
@@ -101,7 +101,7 @@ impl PublishBatchRequest {
             ),
             BatchFault::InvalidId(id) => {
                 let what = if id.is_empty() {
-                    // Documented; the words of the two others were recorded.
+                    // This message is from the documentation. The other two were recorded from AWS.
                     "The Id of a batch entry in a batch request doesn't abide by the specification."
                         .to_owned()
                 } else if id.len() > BATCH_ENTRY_ID_LEN_MAX {
@@ -142,23 +142,23 @@ impl Shape for PublishBatchRequest {
     }
 }
 
-/// What became of the messages.
+/// The result of each entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PublishBatchResponse {
-    /// Those that were taken.
+    /// The entries that were published.
     pub successful: Vec<PublishBatchResultEntry>,
-    /// Those that were not, by a fault of ours.
+    /// The entries that failed with a server error.
     pub failed: Vec<BatchResultErrorEntry>,
 }
 
-/// A message that was taken.
+/// A message that was published.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PublishBatchResultEntry {
-    /// The entry.
+    /// The entry ID.
     pub id: String,
     /// The message's id.
     pub message_id: String,
-    /// FIFO: its place.
+    /// FIFO only: the sequence number.
     pub sequence_number: Option<String>,
 }
 

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_the_message_or_the_document_by_what_follows_it() {
+    fn suffix_selects_raw_message_or_envelope() {
         let raw = StoredMessage::from_payload(payload()).unwrap();
         let raw = raw.into_delivered();
         assert_eq!(
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_is_signed_once_and_what_is_raw_never() {
+    fn only_unsigned_envelope_needs_signature() {
         let mut document = StoredMessage::from_payload(payload()).unwrap();
         document.subscription_arn = Bytes::from_static(b"arn:of:subscription");
         assert!(!document.lacks_signature(), "it is signed");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_that_is_replayed_says_so() {
+    fn replayed_envelope_is_marked_as_replayed() {
         let suffix = StoredMessage::document_suffix("arn:of:subscription", true);
         let suffix = StoredMessage::replayed_suffix(&suffix);
         let arrived = [&payload()[..], &suffix, &7_u64.to_le_bytes()].concat();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_number_no_bytes_are_to_follow() {
+    fn standard_topic_envelope_has_no_sequence_number() {
         let suffix = StoredMessage::document_suffix("arn:of:subscription", false);
         let arrived = [&payload()[..], &suffix].concat();
         let document = StoredMessage::from_payload(arrived.into()).unwrap();

@@ -4,7 +4,7 @@ use super::SnsError;
 use super::add_permission::check_label;
 use super::shape::{Members, Shape};
 
-/// Takes a statement away from a topic's policy.
+/// Removes a statement from a topic's policy.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RemovePermissionRequest {
     /// The topic.

@@ -1,4 +1,5 @@
-//! `ReplayPolicy`: which messages of an archive a subscription is to get anew. Wordings are ours: AWS documents none.
+//! `ReplayPolicy`: selects the archived messages that are redelivered to a subscription. The error messages are
+//! Levada's, because AWS documents none.
 
 use levada_types::Timestamp;
 use levada_types::calendar::rfc3339_ms;
@@ -8,17 +9,17 @@ use super::attribute_error::{AttributeError, object};
 
 pub(super) const NAME: &str = "ReplayPolicy";
 
-/// Messages that were published from one time on, to another or for good.
+/// The range of publish times to replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplayPolicy {
-    /// From when on.
+    /// The start of the range.
     pub starting_point: Timestamp,
-    /// Until when, this millisecond included; for good, if there is none.
+    /// The inclusive end of the range; `None` means unbounded.
     pub ending_point: Option<Timestamp>,
 }
 
 impl ReplayPolicy {
-    /// `{"PointType": "Timestamp", "StartingPoint": "...", "EndingPoint": "..."}`; `{}` takes it away.
+    /// Parses `{"PointType": "Timestamp", "StartingPoint": "...", "EndingPoint": "..."}`. `{}` removes the policy.
     pub(super) fn parse(value: &str) -> Result<Option<Self>, AttributeError> {
         let map = object(NAME, value)?;
         if map.is_empty() {
@@ -57,13 +58,13 @@ impl ReplayPolicy {
         }))
     }
 
-    /// Whether a message that was published at a time is to be replayed.
+    /// Whether the range contains this publish time.
     pub fn has(&self, time: Timestamp) -> bool {
         time >= self.starting_point && self.ending_point.is_none_or(|end| time <= end)
     }
 }
 
-/// `YYYY-MM-DDThh:mm:ss`, a fraction if need be, of which milliseconds count, and `Z`.
+/// Parses `YYYY-MM-DDThh:mm:ss`, an optional fraction that is truncated to milliseconds, and `Z`.
 fn time(text: &str) -> Option<Timestamp> {
     // RFC 3339 also allows a space, an offset and a leap second.
     let is_strict = text.contains('T') && text.ends_with('Z') && !text.contains(":60");
@@ -77,7 +78,7 @@ mod tests {
     use crate::codec::timestamp;
 
     #[test]
-    fn a_time_is_read_as_it_is_written() {
+    fn valid_timestamps_are_parsed() {
         for millis in [
             0,
             951_782_400_001,
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_none() {
+    fn invalid_timestamps_are_rejected() {
         for text in [
             "",
             "Z",
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn both_ends_belong_to_it() {
+    fn replay_range_includes_both_ends() {
         let policy = r#"{"PointType":"Timestamp","StartingPoint":"1970-01-01T00:00:01Z","EndingPoint":"1970-01-01T00:00:02Z"}"#;
         let policy = ReplayPolicy::parse(policy).unwrap().unwrap();
         let has = |millis| policy.has(Timestamp::from_millis(millis));

@@ -9,9 +9,9 @@ use super::{SnsError, SubscriptionAttributes, SubscriptionFacts};
 pub struct SetSubscriptionAttributesRequest {
     /// The subscription.
     pub subscription_arn: String,
-    /// Which attribute.
+    /// The attribute name.
     pub attribute_name: String,
-    /// Its new value. None is as good as an empty one.
+    /// The new value. `None` is treated as empty.
     pub attribute_value: Option<String>,
 }
 
@@ -26,7 +26,7 @@ impl SetSubscriptionAttributesRequest {
         self.attribute_value.as_deref().unwrap_or("")
     }
 
-    /// The change, read and checked against the subscription.
+    /// Parses the change and validates it against the subscription.
     pub fn changes(
         &self,
         facts: &SubscriptionFacts<'_>,

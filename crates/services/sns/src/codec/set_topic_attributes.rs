@@ -9,16 +9,16 @@ use super::{SnsError, TopicAttributes};
 pub struct SetTopicAttributesRequest {
     /// The topic.
     pub topic_arn: String,
-    /// Which attribute.
+    /// The attribute name.
     pub attribute_name: String,
-    /// Its new value. None is as good as an empty one.
+    /// The new value. `None` is treated as empty.
     pub attribute_value: Option<String>,
 }
 
 about_topic!(SetTopicAttributesRequest, topic_arn, "TopicArn");
 
 impl SetTopicAttributesRequest {
-    /// The change, read and checked against a topic of this name.
+    /// Parses the change and validates it against the topic name.
     pub fn changes(&self) -> Result<TopicAttributes, SnsError> {
         let value = self.attribute_value.as_deref().unwrap_or("");
         let fifo = self.topic()?.name.is_fifo();

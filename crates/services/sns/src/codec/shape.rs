@@ -1,9 +1,9 @@
-//! What requests and answers of SNS have in common: reading members of a form under the constraints of the model,
-//! and writing lists and maps.
+//! Shared code of SNS requests and responses: reads form members under the constraints of the API model, and writes
+//! lists and maps.
 //!
-//! The model's own constraints (what must be there, lengths, patterns, bounds) are AWS's framework's, which tells
-//! all violations at once before SNS looks at the request. So they are checked while a request is read, and a
-//! request that was read has what it must have.
+//! AWS's framework enforces the model's constraints (required members, lengths, patterns, bounds), and reports all
+//! violations together before SNS processes the request. They are therefore checked during decoding, and a decoded
+//! request has all its required members.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -16,17 +16,17 @@ use levada_wire::protocol::xml::XmlWriter;
 
 use super::{SnsError, SnsErrorKind};
 
-/// What every request can do.
+/// Decoding and validation of a request type.
 pub(super) trait Shape: Sized {
-    /// From a form.
+    /// Reads the request from a form.
     fn read(members: &mut Members<'_>) -> Self;
-    /// Everything that can be said without looking at a topic, in AWS's order.
+    /// Runs the checks that do not depend on a topic, in AWS's order.
     fn check(&self) -> Result<(), SnsError> {
         Ok(())
     }
 }
 
-/// Reads a request; or says what it violates.
+/// Decodes a request, or returns its constraint violations.
 pub(super) fn from_form<T: Shape>(form: &Form) -> Result<T, AwsError> {
     let mut members = Members {
         form,
@@ -44,18 +44,18 @@ pub(super) fn from_form<T: Shape>(form: &Form) -> Result<T, AwsError> {
     }
 }
 
-/// The members of a structure in a form, and what was found wrong with them.
+/// The members of a structure in a form, and the violations found so far.
 #[derive(Debug)]
 pub(super) struct Members<'a> {
     form: &'a Form,
-    /// What a violation's path begins with: empty, or ending in a dot.
+    /// The path prefix for violations: empty, or ending in a dot.
     path: String,
     violations: Violations,
     malformed: Option<AwsError>,
 }
 
 impl Members<'_> {
-    /// A member's path in a violation: the names with a small first letter.
+    /// Returns a member's path for a violation, with each name starting in lower case.
     fn path_of(&self, name: &str) -> String {
         let mut letters = name.chars();
         let first = letters
@@ -65,7 +65,7 @@ impl Members<'_> {
         format!("{}{first}{}", self.path, letters.as_str())
     }
 
-    /// Keeps the first part of a request that is not of its type.
+    /// Unwraps a parsed value, and records the first type error.
     fn readable<T: Default>(&mut self, read: Result<T, AwsError>) -> T {
         read.unwrap_or_else(|error| {
             self.malformed.get_or_insert(error);
@@ -73,17 +73,17 @@ impl Members<'_> {
         })
     }
 
-    /// Whether the member is there.
+    /// Whether the member is present.
     pub(super) fn has(&self, name: &str) -> bool {
         self.form.below(name).is_some()
     }
 
-    /// A text that may be absent.
+    /// Reads an optional string.
     pub(super) fn text(&self, name: &str) -> Option<String> {
         self.form.opt_text(name)
     }
 
-    /// A text that must be there; it may be empty.
+    /// Reads a required string, which may be empty.
     pub(super) fn required(&mut self, name: &str) -> String {
         let value = self.text(name);
         let path = self.path_of(name);
@@ -91,7 +91,7 @@ impl Members<'_> {
         value.unwrap_or_default()
     }
 
-    /// A text that may be absent, under a constraint.
+    /// Reads an optional string with a constraint.
     pub(super) fn bounded(&mut self, name: &str, shape: &Text) -> Option<String> {
         let value = self.text(name);
         let path = self.path_of(name);
@@ -99,12 +99,12 @@ impl Members<'_> {
         value
     }
 
-    /// A text that must be there, under a constraint.
+    /// Reads a required string with a constraint.
     pub(super) fn required_bounded(&mut self, name: &str, shape: &Text) -> String {
         self.bounded(name, &shape.required()).unwrap_or_default()
     }
 
-    /// One of a closed set.
+    /// Reads an enum value.
     pub(super) fn one_of<T: Values>(&mut self, name: &str) -> Option<T> {
         let value = self.text(name);
         let path = self.path_of(name);
@@ -112,7 +112,7 @@ impl Members<'_> {
         T::from_name(&value?)
     }
 
-    /// A whole number within bounds.
+    /// Reads an integer within bounds.
     pub(super) fn int(&mut self, name: &str, bounds: RangeInclusive<u32>) -> Option<u32> {
         let value = self.form.opt_int(name);
         let value = self.readable(value);
@@ -121,7 +121,7 @@ impl Members<'_> {
         value.and_then(|n| u32::try_from(n).ok())
     }
 
-    /// `true` or `false`; what is neither is no boolean.
+    /// Reads `true` or `false`. Any other value is a type error.
     pub(super) fn flag(&mut self, name: &str) -> Option<bool> {
         let read = match self.form.get(name) {
             None | Some("") => Ok(None),
@@ -132,13 +132,13 @@ impl Members<'_> {
         self.readable(read)
     }
 
-    /// Bytes in base64.
+    /// Reads base64-encoded bytes.
     pub(super) fn blob(&mut self, name: &str) -> Option<bytes::Bytes> {
         let read = self.form.opt_blob(name);
         self.readable(read)
     }
 
-    /// The texts of a list.
+    /// Reads a list of strings.
     pub(super) fn texts(&self, name: &str) -> Vec<String> {
         if self.form.has(name) {
             self.form.texts(name)
@@ -147,19 +147,20 @@ impl Members<'_> {
         }
     }
 
-    /// A map of texts, `Name.entry.1.key` and `Name.entry.1.value`.
+    /// Reads a string map: `Name.entry.1.key` and `Name.entry.1.value`.
     pub(super) fn map(&self, name: &str) -> BTreeMap<String, String> {
         self.form.text_map(name, "key", "value")
     }
 
-    /// Whether a list or a map that must be there is. An empty list counts, an empty map cannot be written.
+    /// Checks that a required list or map is present. An empty list counts as present; a form cannot express an empty
+    /// map.
     pub(super) fn required_member(&mut self, name: &str) {
         let path = self.path_of(name);
         let there = self.has(name).then_some(());
         self.violations.required(&path, &there);
     }
 
-    /// The structures of a list: their members have the path `name.N.member`, from 1.
+    /// Reads a list of structures. Their members have the path `name.N.member`, with N starting at 1.
     pub(super) fn structures<T>(
         &mut self,
         name: &str,
@@ -178,8 +179,8 @@ impl Members<'_> {
         all
     }
 
-    /// The structures of a map whose keys and values are written as `Name` and `Value`: their members have the path
-    /// `name.KEY.member`. The last of equal keys counts.
+    /// Reads a map of structures whose keys and values are encoded as `Name` and `Value`. Their members have the path
+    /// `name.KEY.member`. The last duplicate key wins.
     pub(super) fn structure_map<T>(
         &mut self,
         name: &str,
@@ -200,7 +201,7 @@ impl Members<'_> {
         map
     }
 
-    /// Reads a structure below this one.
+    /// Reads a nested structure.
     fn with<T>(
         &mut self,
         form: &Form,
@@ -219,7 +220,7 @@ impl Members<'_> {
         value
     }
 
-    /// A text of a list, under a constraint, with the path `name.N.member`.
+    /// Checks each string of a list against a constraint, with the path `name.N.member`.
     pub(super) fn check_texts(&mut self, name: &str, texts: &[String], shape: &Text) {
         let below = self.path_of(name);
         for (index, text) in texts.iter().enumerate() {
@@ -229,11 +230,11 @@ impl Members<'_> {
     }
 }
 
-/// What an action answers.
+/// Encoding of a response type.
 pub(super) trait Answer {
-    /// Whether the answer has a result element.
+    /// Whether the response has a result element.
     const HAS_RESULT: bool = true;
-    /// A guess at the size of the result, in bytes.
+    /// The estimated size of the result, in bytes.
     fn size_hint(&self) -> usize {
         256
     }
@@ -241,7 +242,7 @@ pub(super) trait Answer {
     fn write_xml(&self, xml: &mut XmlWriter<'_>);
 }
 
-/// The answer of an action that has no result.
+/// The response of an action that has no result element.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NoResult {}
 
@@ -250,7 +251,7 @@ impl Answer for NoResult {
     fn write_xml(&self, _: &mut XmlWriter<'_>) {}
 }
 
-/// The answer of an action whose result is empty.
+/// The response of an action whose result element is empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Empty {}
 
@@ -258,16 +259,16 @@ impl Answer for Empty {
     fn write_xml(&self, _: &mut XmlWriter<'_>) {}
 }
 
-/// An attribute with its value, as an answer lists it.
+/// An attribute name and value in a response.
 pub type Attribute = (String, String);
 
-/// A guess at the bytes of a map in an answer.
+/// The estimated size of an encoded map, in bytes.
 pub(super) fn map_size(map: &[Attribute]) -> usize {
     let entry = |(key, value): &Attribute| key.len() + value.len() + 64;
     64 + map.iter().map(entry).sum::<usize>()
 }
 
-/// An answer that is one list of attributes.
+/// Defines a response whose only member is a list of attributes.
 macro_rules! attributes_answer {
     ($(#[$doc:meta])* $name:ident, $member:literal) => {
         $(#[$doc])*
@@ -289,7 +290,7 @@ macro_rules! attributes_answer {
     };
 }
 
-/// An answer that is one ARN.
+/// Defines a response whose only member is an ARN.
 macro_rules! arn_answer {
     ($(#[$doc:meta])* $name:ident, $field:ident, $member:literal) => {
         $(#[$doc])*
@@ -307,11 +308,11 @@ macro_rules! arn_answer {
     };
 }
 
-/// Gives a request the ARN of the topic that it is about.
+/// Adds a method that parses the request's topic ARN.
 macro_rules! about_topic {
     ($request:ident, $field:ident, $member:literal) => {
         impl $request {
-            /// The topic's ARN, taken apart.
+            /// Parses the topic ARN.
             pub fn topic(&self) -> Result<crate::codec::TopicArn, crate::codec::SnsError> {
                 crate::codec::TopicArn::parse(&self.$field, $member)
             }
@@ -319,11 +320,11 @@ macro_rules! about_topic {
     };
 }
 
-/// Gives a request the ARN of the subscription that it is about.
+/// Adds a method that parses the request's subscription ARN.
 macro_rules! about_subscription {
     ($request:ident, $field:ident, $member:literal) => {
         impl $request {
-            /// The subscription's ARN, taken apart.
+            /// Parses the subscription ARN.
             pub fn subscription(
                 &self,
             ) -> Result<crate::codec::SubscriptionArn, crate::codec::SnsError> {
@@ -333,13 +334,13 @@ macro_rules! about_subscription {
     };
 }
 
-/// A request that has nothing but an ARN.
+/// Defines a request whose only member is an ARN.
 macro_rules! arn_request {
     ($(#[$doc:meta])* $name:ident, $field:ident, $member:literal, $about:ident, $accessor:ident) => {
         $(#[$doc])*
         #[derive(Clone, Debug, Default, PartialEq)]
         pub struct $name {
-            /// Its ARN.
+            /// The ARN.
             pub $field: String,
         }
 
@@ -359,27 +360,27 @@ macro_rules! arn_request {
     };
 }
 
-/// A request that has nothing but a topic.
+/// Defines a request whose only member is a topic ARN.
 macro_rules! topic_request {
     ($(#[$doc:meta])* $name:ident, $field:ident, $member:literal) => {
         arn_request! { $(#[$doc])* $name, $field, $member, about_topic, topic }
     };
 }
 
-/// A request that has nothing but a subscription.
+/// Defines a request whose only member is a subscription ARN.
 macro_rules! subscription_request {
     ($(#[$doc:meta])* $name:ident, $field:ident, $member:literal) => {
         arn_request! { $(#[$doc])* $name, $field, $member, about_subscription, subscription }
     };
 }
 
-/// A request for a page that has nothing but the token of the page before.
+/// Defines a list request whose only member is a pagination token.
 macro_rules! page_request {
     ($(#[$doc:meta])* $name:ident, $member:literal) => {
         $(#[$doc])*
         #[derive(Clone, Debug, Default, PartialEq)]
         pub struct $name {
-            /// Of the page before.
+            /// The token from the previous page.
             pub next_token: Option<String>,
         }
 

@@ -1,6 +1,6 @@
-//! Text messages to phones: who wants none (`CheckIfPhoneNumberIsOptedOut`, `ListPhoneNumbersOptedOut`,
-//! `OptInPhoneNumber`), the account's settings (`GetSMSAttributes`, `SetSMSAttributes`) and its own numbers
-//! (`ListOriginationNumbers`). The oldest of these have members with small first letters.
+//! The SMS actions: opt-outs (`CheckIfPhoneNumberIsOptedOut`, `ListPhoneNumbersOptedOut`, `OptInPhoneNumber`), account
+//! settings (`GetSMSAttributes`, `SetSMSAttributes`) and origination numbers (`ListOriginationNumbers`). In the older
+//! actions, member names start in lower case.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use super::endpoint::is_e164;
 use super::shape::{Answer, Members, Shape};
 use super::{SnsError, SnsErrorKind, arn, notification, paging};
 
-/// Characters in a sender's id.
+/// Maximum length of a sender ID.
 const SENDER_ID_LEN_MAX: usize = 11;
-/// Dollars that an account may spend on messages in a month if nobody says otherwise.
+/// The default monthly spend limit, in US dollars.
 const SPEND_LIMIT_DEFAULT: &str = "1";
-/// Characters in the name of a bucket.
+/// Maximum length of an S3 bucket name.
 const BUCKET_LEN_MAX: usize = 63;
 
 levada_wire::names! {
-    /// The name of a setting of an account's text messages.
+    /// The name of an account's SMS setting.
     SmsAttributeName {
         DefaultSMSType, DefaultSenderID, DeliveryStatusIAMRole, DeliveryStatusSuccessSamplingRate,
         MonthlySpendLimit, UsageReportS3Bucket,
@@ -29,7 +29,7 @@ levada_wire::names! {
 
 use SmsAttributeName as Name;
 
-/// A number as these actions take it.
+/// Checks a phone number parameter.
 fn check_number(number: &str) -> Result<(), SnsError> {
     if is_e164(number) {
         Ok(())
@@ -41,7 +41,7 @@ fn check_number(number: &str) -> Result<(), SnsError> {
     }
 }
 
-/// Asks whether a phone's owner wants no messages.
+/// Checks whether a phone number has opted out of SMS messages.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CheckIfPhoneNumberIsOptedOutRequest {
     /// The number.
@@ -60,10 +60,10 @@ impl Shape for CheckIfPhoneNumberIsOptedOutRequest {
     }
 }
 
-/// Whether a phone's owner wants no messages.
+/// The response to `CheckIfPhoneNumberIsOptedOut`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CheckIfPhoneNumberIsOptedOutResponse {
-    /// Whether.
+    /// Whether the number has opted out.
     pub is_opted_out: bool,
 }
 
@@ -74,16 +74,16 @@ impl Answer for CheckIfPhoneNumberIsOptedOutResponse {
 }
 
 page_request! {
-    /// Asks for the phones whose owners want no messages.
+    /// Lists the phone numbers that have opted out.
     ListPhoneNumbersOptedOutRequest, "nextToken"
 }
 
-/// Phones whose owners want no messages.
+/// A page of phone numbers that have opted out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListPhoneNumbersOptedOutResponse {
-    /// Their numbers.
+    /// The phone numbers.
     pub phone_numbers: Vec<String>,
-    /// If there are more.
+    /// The token for the next page, if there is one.
     pub next_token: Option<String>,
 }
 
@@ -94,7 +94,7 @@ impl Answer for ListPhoneNumbersOptedOutResponse {
     }
 }
 
-/// Says that a phone's owner wants messages again.
+/// Opts a phone number back in.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OptInPhoneNumberRequest {
     /// The number.
@@ -113,20 +113,20 @@ impl Shape for OptInPhoneNumberRequest {
     }
 }
 
-/// Asks for settings.
+/// Requests the account's SMS settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GetSMSAttributesRequest {
-    /// Which; all, if none is named.
+    /// The settings to return. An empty list selects all.
     pub attributes: Vec<String>,
 }
 
 impl GetSMSAttributesRequest {
-    /// Whether the setting was asked for.
+    /// Whether the setting was requested.
     fn wants(&self, name: &str) -> bool {
         self.attributes.is_empty() || self.attributes.iter().any(|asked| asked == name)
     }
 
-    /// What is answered of an account's settings: those that were asked for, and how much it may spend.
+    /// Builds the response from the account's settings: the requested ones, and the spend limit.
     pub fn answer(&self, mut settings: BTreeMap<String, String>) -> GetSMSAttributesResponse {
         settings
             .entry(Name::MonthlySpendLimit.as_str().to_owned())
@@ -147,11 +147,11 @@ impl Shape for GetSMSAttributesRequest {
 }
 
 attributes_answer! {
-    /// Settings.
+    /// The account's SMS settings.
     GetSMSAttributesResponse, "attributes"
 }
 
-/// Changes settings.
+/// Updates the account's SMS settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SetSMSAttributesRequest {
     /// Names and values.
@@ -171,7 +171,7 @@ impl Shape for SetSMSAttributesRequest {
         for (name, value) in &self.attributes {
             match Name::from_name(name) {
                 None => return refuse(format!("{name} is not a valid attribute")),
-                // AWS's words for a value, and its spelling.
+                // This is AWS's message for an invalid value, including its spelling.
                 Some(Name::DefaultSenderID) if !is_setting(Name::DefaultSenderID, value) => {
                     return refuse("DefaultSendID is not a valid attribute".to_owned());
                 }
@@ -185,13 +185,13 @@ impl Shape for SetSMSAttributesRequest {
     }
 }
 
-/// Whether a setting can have this value. Bounds are documented.
+/// Whether the value is valid for the setting. The bounds are documented.
 fn is_setting(name: Name, value: &str) -> bool {
     match name {
         Name::DefaultSMSType => matches!(value, "Promotional" | "Transactional"),
         Name::DeliveryStatusSuccessSamplingRate => matches!(value.parse::<u32>(), Ok(0..=100)),
         Name::MonthlySpendLimit => value.parse::<u32>().is_ok(),
-        // An empty value takes one of these away.
+        // An empty value removes these settings.
         _ if value.is_empty() => true,
         Name::DefaultSenderID => is_sender_id(value),
         Name::DeliveryStatusIAMRole => arn::is_arn_of(value, "iam", "role/"),
@@ -212,10 +212,10 @@ fn is_bucket(value: &str) -> bool {
             .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'.' || b == b'-')
 }
 
-/// Asks for the account's own numbers.
+/// Lists the account's origination numbers.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListOriginationNumbersRequest {
-    /// Of the page before.
+    /// The token from the previous page.
     pub next_token: Option<String>,
     /// 1 to 30.
     pub max_results: Option<u32>,
@@ -234,16 +234,16 @@ impl Shape for ListOriginationNumbersRequest {
     }
 }
 
-/// A number of the account's own.
+/// An origination number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PhoneNumberInformation {
-    /// Since when.
+    /// The creation time.
     pub created_at: Timestamp,
     /// The number.
     pub phone_number: String,
-    /// What state it is in.
+    /// The number's status.
     pub status: String,
-    /// Its country, two letters.
+    /// The two-letter country code.
     pub iso2_country_code: String,
     /// `Transactional`, `Promotional` or `Premium`.
     pub route_type: String,
@@ -251,12 +251,12 @@ pub struct PhoneNumberInformation {
     pub number_capabilities: Vec<String>,
 }
 
-/// Numbers of the account's own.
+/// A page of origination numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListOriginationNumbersResponse {
     /// The numbers.
     pub phone_numbers: Vec<PhoneNumberInformation>,
-    /// If there are more.
+    /// The token for the next page, if there is one.
     pub next_token: Option<String>,
 }
 

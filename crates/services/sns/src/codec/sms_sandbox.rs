@@ -1,4 +1,4 @@
-//! The sandbox of text messages, in which only verified phones are sent any: `CreateSMSSandboxPhoneNumber`,
+//! The SMS sandbox, in which only verified phone numbers receive messages: `CreateSMSSandboxPhoneNumber`,
 //! `VerifySMSSandboxPhoneNumber`, `DeleteSMSSandboxPhoneNumber`, `ListSMSSandboxPhoneNumbers`,
 //! `GetSMSSandboxAccountStatus`.
 
@@ -58,12 +58,12 @@ impl Values for LanguageCode {
     }
 }
 
-/// Adds a phone, which is sent a one-time password.
+/// Adds a phone number to the sandbox, and sends it a one-time password.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateSMSSandboxPhoneNumberRequest {
     /// The number.
     pub phone_number: String,
-    /// Of the message with the password.
+    /// The language of the message with the password.
     pub language_code: Option<LanguageCode>,
 }
 
@@ -76,7 +76,7 @@ impl Shape for CreateSMSSandboxPhoneNumberRequest {
     }
 }
 
-/// Verifies a phone with the password that it was sent.
+/// Verifies a phone number with its one-time password.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct VerifySMSSandboxPhoneNumberRequest {
     /// The number.
@@ -94,7 +94,7 @@ impl Shape for VerifySMSSandboxPhoneNumberRequest {
     }
 }
 
-/// Takes a phone away.
+/// Removes a phone number from the sandbox.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteSMSSandboxPhoneNumberRequest {
     /// The number.
@@ -109,10 +109,10 @@ impl Shape for DeleteSMSSandboxPhoneNumberRequest {
     }
 }
 
-/// Asks for the phones.
+/// Lists the phone numbers in the sandbox.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListSMSSandboxPhoneNumbersRequest {
-    /// Of the page before.
+    /// The token from the previous page.
     pub next_token: Option<String>,
     /// 1 to 100.
     pub max_results: Option<u32>,
@@ -131,7 +131,7 @@ impl Shape for ListSMSSandboxPhoneNumbersRequest {
     }
 }
 
-/// A phone in the sandbox.
+/// A phone number in the sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SMSSandboxPhoneNumber {
     /// The number.
@@ -140,12 +140,12 @@ pub struct SMSSandboxPhoneNumber {
     pub verified: bool,
 }
 
-/// Phones in the sandbox.
+/// A page of phone numbers in the sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListSMSSandboxPhoneNumbersResponse {
-    /// The phones.
+    /// The phone numbers.
     pub phone_numbers: Vec<SMSSandboxPhoneNumber>,
-    /// If there are more.
+    /// The token for the next page, if there is one.
     pub next_token: Option<String>,
 }
 
@@ -160,7 +160,7 @@ impl Answer for ListSMSSandboxPhoneNumbersResponse {
     }
 }
 
-/// Asks whether the account is in the sandbox.
+/// Checks whether the account is in the sandbox.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GetSMSSandboxAccountStatusRequest {}
 
@@ -170,10 +170,10 @@ impl Shape for GetSMSSandboxAccountStatusRequest {
     }
 }
 
-/// Whether the account is in the sandbox.
+/// The response to `GetSMSSandboxAccountStatus`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GetSMSSandboxAccountStatusResponse {
-    /// Whether.
+    /// Whether the account is in the sandbox.
     pub is_in_sandbox: bool,
 }
 

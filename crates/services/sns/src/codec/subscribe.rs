@@ -6,7 +6,7 @@ use super::attribute_error::AttributeError;
 use super::shape::{Members, Shape};
 use super::{SnsError, SubscriptionAttributes, SubscriptionFacts, SubscriptionProtocol};
 
-/// What `Subscribe` answers for an ARN while the endpoint has not confirmed, unless the ARN was asked for.
+/// Replaces the ARN of an unconfirmed subscription in the response, unless `ReturnSubscriptionArn` is set.
 pub const PENDING_CONFIRMATION: &str = "pending confirmation";
 
 /// Subscribes an endpoint to a topic.
@@ -14,20 +14,20 @@ pub const PENDING_CONFIRMATION: &str = "pending confirmation";
 pub struct SubscribeRequest {
     /// The topic.
     pub topic_arn: String,
-    /// As sent; [`Self::subscription_protocol`] reads it.
+    /// The raw protocol, which [`Self::subscription_protocol`] parses.
     pub protocol: String,
-    /// Where messages go.
+    /// The endpoint that receives messages.
     pub endpoint: Option<String>,
-    /// As sent; [`Self::subscription_attributes`] reads them.
+    /// The raw attributes, which [`Self::subscription_attributes`] parses.
     pub attributes: BTreeMap<String, String>,
-    /// Whether the ARN is answered even of a subscription that is not confirmed.
+    /// Whether to return the ARN even if the subscription is unconfirmed.
     pub return_subscription_arn: bool,
 }
 
 about_topic!(SubscribeRequest, topic_arn, "TopicArn");
 
 impl SubscribeRequest {
-    /// How messages go.
+    /// Parses the delivery protocol.
     pub fn subscription_protocol(&self) -> Result<SubscriptionProtocol, SnsError> {
         SubscriptionProtocol::from_name(&self.protocol).ok_or_else(|| {
             SnsError::invalid_parameter(format_args!(
@@ -37,12 +37,12 @@ impl SubscribeRequest {
         })
     }
 
-    /// Where messages go; empty if it is missing.
+    /// Returns the endpoint, or an empty string if it is missing.
     pub fn endpoint(&self) -> &str {
         self.endpoint.as_deref().unwrap_or("")
     }
 
-    /// The attributes, read and checked against the protocol, the endpoint and the topic.
+    /// Parses the attributes and validates them against the protocol, the endpoint and the topic.
     pub fn subscription_attributes(&self) -> Result<SubscriptionAttributes, SnsError> {
         let facts = SubscriptionFacts {
             protocol: self.subscription_protocol()?,

@@ -1,7 +1,7 @@
-//! A subscription's attributes: names, bounds and defaults, from what a client sets to what it reads.
+//! Subscription attributes: their names, validation and defaults.
 //!
-//! What is kept is a map of names to texts; [`SubscriptionAttributes`] is that map together with what it means. A filter
-//! policy is not looked into here: what it means, and what is said against it, is another crate's.
+//! They are stored as a map of strings, and [`SubscriptionAttributes`] combines that map with the parsed values. Filter
+//! policies are parsed and validated in another crate.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use super::{
 };
 
 levada_wire::names! {
-    /// The name of an attribute of a subscription that can be set.
+    /// The name of a settable subscription attribute.
     SubscriptionAttributeName {
         DeliveryPolicy, FilterPolicy, FilterPolicyScope, RawMessageDelivery, RedrivePolicy, ReplayPolicy,
         SubscriptionRoleArn,
@@ -27,57 +27,57 @@ levada_wire::names! {
 
 use SubscriptionAttributeName as Name;
 
-/// What a filter policy looks at.
+/// The component of a message that a filter policy applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FilterPolicyScope {
-    /// A message's attributes.
+    /// The message attributes.
     #[default]
     MessageAttributes,
-    /// Its body, as JSON.
+    /// The message body, as JSON.
     MessageBody,
 }
 
-/// Where messages go that cannot be delivered.
+/// The destination of undeliverable messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RedrivePolicy {
     /// The dead-letter queue.
     pub dead_letter_target: QueueArn,
 }
 
-/// What a subscription's attributes depend on.
+/// The subscription properties that attribute validation depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct SubscriptionFacts<'a> {
-    /// How its messages are delivered.
+    /// The delivery protocol.
     pub protocol: SubscriptionProtocol,
-    /// Where to.
+    /// The endpoint.
     pub endpoint: &'a str,
     /// Whether the topic is FIFO.
     pub fifo_topic: bool,
 }
 
-/// Attributes that a client sets or has set, with what they mean.
+/// A subscription's attributes, or a change to them, in raw and parsed form.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SubscriptionAttributes {
-    /// Names and values as they are answered. In a change an empty value removes the attribute.
+    /// The names and values as they are returned to clients. In a change, an empty value removes the attribute.
     pub verbatim: BTreeMap<String, String>,
     /// How deliveries over HTTP are retried.
     pub delivery_policy: Option<DeliveryPolicy>,
-    /// Whether the message alone is delivered, without the JSON around it.
+    /// Whether messages are delivered without the JSON envelope.
     pub raw_message_delivery: Option<bool>,
-    /// The filter's text, which is not empty.
+    /// The filter policy, which is never empty.
     pub filter_policy: Option<String>,
-    /// What the filter looks at.
+    /// The scope of the filter policy.
     pub filter_policy_scope: Option<FilterPolicyScope>,
-    /// Where dead letters go.
+    /// The dead-letter queue configuration.
     pub redrive_policy: Option<RedrivePolicy>,
-    /// What is replayed.
+    /// The range of archived messages to replay.
     pub replay_policy: Option<ReplayPolicy>,
-    /// The role by which Firehose is written to.
+    /// The role that is used to write to Firehose.
     pub subscription_role_arn: Option<String>,
 }
 
 impl SubscriptionAttributes {
-    /// Attributes of a subscription to be made.
+    /// Parses the attributes of a new subscription.
     pub(super) fn for_create(
         attributes: &BTreeMap<String, String>,
         facts: &SubscriptionFacts<'_>,
@@ -91,17 +91,17 @@ impl SubscriptionAttributes {
         read.check_against(facts)?;
         if facts.protocol == SubscriptionProtocol::Firehose && read.subscription_role_arn.is_none()
         {
-            // Documented; the wording is from memory.
+            // The rule is documented, but the message is not verified against AWS.
             let reason = "must be specified for Firehose subscriptions.";
             return Err(AttributeError::new("SubscriptionRoleArn", reason));
         }
         read.add_default_scope();
-        // An empty value at creation is as if it had not been set.
+        // At creation, an empty value counts as unset.
         read.verbatim.retain(|_, value| !value.is_empty());
         Ok(read)
     }
 
-    /// A change of one attribute. [`Self::with`] comes after.
+    /// Parses a change to one attribute, to be applied by [`Self::with`].
     pub(super) fn for_set(
         name: &str,
         value: &str,
@@ -112,7 +112,7 @@ impl SubscriptionAttributes {
         Ok(read)
     }
 
-    /// The same, as far as it does not depend on which subscription it is.
+    /// Like `for_set`, without the checks that depend on the subscription.
     pub(super) fn for_set_anywhere(name: &str, value: &str) -> Result<Self, AttributeError> {
         let known = Name::from_name(name);
         let known = known.ok_or_else(|| AttributeError::Unknown(name.to_owned()))?;
@@ -121,12 +121,12 @@ impl SubscriptionAttributes {
         Ok(read)
     }
 
-    /// Attributes as the catalog keeps them. What cannot be read counts as not set.
+    /// Parses the attributes that are stored in the catalog. Unparsable values count as unset.
     pub fn from_stored<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a String)>) -> Self {
         let mut read = Self::default();
         for (name, value) in attributes {
             let known = Name::from_name(name);
-            // Validated when it was set; a value that a newer version allows is as good as none.
+            // The value was validated when it was set. One that only a newer version allows counts as unset.
             if known.is_none_or(|known| read.set(known, value).is_err()) {
                 read.verbatim.insert(name.clone(), value.clone());
             }
@@ -134,7 +134,7 @@ impl SubscriptionAttributes {
         read
     }
 
-    /// Reads one attribute, and keeps its text.
+    /// Parses one attribute, and stores its text.
     fn set(&mut self, name: Name, value: &str) -> Result<(), AttributeError> {
         let wire_name = name.as_str();
         let mut kept = value.to_owned();
@@ -164,7 +164,7 @@ impl SubscriptionAttributes {
             }
             Name::FilterPolicy => {
                 if value.split_whitespace().collect::<String>() == "{}" {
-                    // An empty filter is none.
+                    // An empty filter policy removes the filter.
                     kept = String::new();
                 } else {
                     self.filter_policy = Some(value.to_owned());
@@ -191,7 +191,7 @@ impl SubscriptionAttributes {
         Ok(())
     }
 
-    /// What depends on the protocol, the endpoint and the topic.
+    /// Runs the checks that depend on the protocol, the endpoint and the topic.
     fn check_against(&self, facts: &SubscriptionFacts<'_>) -> Result<(), AttributeError> {
         let protocol = facts.protocol;
         if self.raw_message_delivery == Some(true) && !protocol.can_be_raw() {
@@ -210,14 +210,14 @@ impl SubscriptionAttributes {
             return Err(AttributeError::new("RedrivePolicy", reason));
         }
         if self.replay_policy.is_some() && !facts.fifo_topic {
-            // Documented; the wording is from memory.
+            // The rule is documented, but the message is not verified against AWS.
             let reason = "message replay is only supported for FIFO topics.";
             return Err(AttributeError::new("ReplayPolicy", reason));
         }
         Ok(())
     }
 
-    /// A subscription with a filter says what the filter looks at.
+    /// Adds the default `FilterPolicyScope` if there is a filter policy without a scope.
     fn add_default_scope(&mut self) {
         if self.filter_policy.is_some() {
             self.verbatim
@@ -226,7 +226,7 @@ impl SubscriptionAttributes {
         }
     }
 
-    /// The whole set of attributes that comes of `changes` to these.
+    /// Returns these attributes with `changes` applied.
     pub fn with(&self, changes: &Self) -> Self {
         let mut verbatim = self.verbatim.clone();
         for (name, value) in &changes.verbatim {
@@ -238,8 +238,7 @@ impl SubscriptionAttributes {
         all
     }
 
-    /// Whether a request to subscribe what is subscribed asks for other attributes than it has. Those that the
-    /// request leaves out do not count.
+    /// Whether a repeated `Subscribe` request differs from the existing attributes. Omitted attributes are ignored.
     pub fn differs_from(&self, existing: &Self) -> bool {
         let same = |name: &str, value: &str| match existing.verbatim.get(name) {
             Some(set) => set == value || is_same_object(set, value),
@@ -251,13 +250,13 @@ impl SubscriptionAttributes {
         !self.verbatim.iter().all(|(name, value)| same(name, value))
     }
 
-    /// Whether the message alone is delivered.
+    /// Whether raw message delivery is enabled.
     pub fn is_raw(&self) -> bool {
         self.raw_message_delivery == Some(true)
     }
 
-    /// What `GetSubscriptionAttributes` answers, sorted by name. `owner` is the account that subscribed; there
-    /// are no users yet but its root. `replay_status` is of one with a replay policy.
+    /// Returns the attributes for `GetSubscriptionAttributes`, sorted by name. `owner` is the subscribing account,
+    /// whose root user is reported as the principal. `replay_status` is set if there is a replay policy.
     pub fn describe(
         &self,
         subscription: &SubscriptionArn,
@@ -269,7 +268,7 @@ impl SubscriptionAttributes {
     ) -> Vec<Attribute> {
         let mut all = self.verbatim.clone();
         if self.filter_policy.is_none() {
-            // It is kept, but tells nothing.
+            // The scope stays stored, but is meaningless without a filter policy.
             all.remove(Name::FilterPolicyScope.as_str());
         }
         let mut default = |name: &str, value: String| {
@@ -303,7 +302,7 @@ impl SubscriptionAttributes {
     }
 }
 
-/// `{"deadLetterTargetArn": "..."}`; `{}` takes it away.
+/// Parses `{"deadLetterTargetArn": "..."}`. `{}` removes the policy.
 fn parse_redrive(value: &str) -> Result<Option<RedrivePolicy>, AttributeError> {
     const NAME: &str = "RedrivePolicy";
     const MEMBER: &str = "deadLetterTargetArn";

@@ -33,7 +33,7 @@ pub(super) fn read_tags(members: &mut Members<'_>) -> Vec<Tag> {
     })
 }
 
-/// That there are no more tags than a topic may have, each once, with keys and values of the allowed characters.
+/// Checks the number of tags, that keys are unique, and the characters of keys and values.
 pub(super) fn check_tags(tags: &[Tag]) -> Result<(), SnsError> {
     let keys: BTreeMap<&str, ()> = tags.iter().map(|tag| (&*tag.key, ())).collect();
     if keys.len() != tags.len() {
@@ -49,7 +49,7 @@ pub(super) fn check_tags(tags: &[Tag]) -> Result<(), SnsError> {
             .all(|c| c.is_alphanumeric() || c == ' ' || "_.:/=+-@".contains(c))
     };
     for tag in tags {
-        // From memory, both.
+        // These two errors are not verified against AWS.
         if is_reserved(&tag.key) {
             return Err(SnsError::invalid_because(
                 "Tags",
@@ -70,7 +70,7 @@ fn is_reserved(key: &str) -> bool {
         .is_some_and(|head| head.eq_ignore_ascii_case("aws:"))
 }
 
-/// Adds tags to a topic, over those of the same keys.
+/// Adds tags to a topic, overwriting those with the same keys.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TagResourceRequest {
     /// The topic.
@@ -96,7 +96,7 @@ impl Shape for TagResourceRequest {
     }
 }
 
-/// Takes tags away from a topic.
+/// Removes tags from a topic.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct UntagResourceRequest {
     /// The topic.
@@ -123,7 +123,7 @@ impl Shape for UntagResourceRequest {
     }
 }
 
-/// Asks for a topic's tags.
+/// Lists a topic's tags.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListTagsForResourceRequest {
     /// The topic.

@@ -1,7 +1,7 @@
-//! A topic's attributes: names, bounds and defaults, from what a client sets to what it reads.
+//! Topic attributes: their names, validation and defaults.
 //!
-//! What is kept is a map of names to texts; [`TopicAttributes`] is that map together with what it means. Nothing is
-//! kept that was not set. All but the delivery policy, which AWS rewrites, come back exactly as set.
+//! They are stored as a map of strings, and [`TopicAttributes`] combines that map with the parsed values. Defaults are
+//! not stored. Values are returned exactly as set, except for the delivery policy, which AWS normalizes.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -20,7 +20,7 @@ use super::{
 };
 
 levada_wire::names! {
-    /// The name of an attribute of a topic that can be set.
+    /// The name of a settable topic attribute.
     TopicAttributeName {
         ApplicationFailureFeedbackRoleArn, ApplicationSuccessFeedbackRoleArn, ApplicationSuccessFeedbackSampleRate,
         ArchivePolicy, ContentBasedDeduplication, DeliveryPolicy, DisplayName, FifoThroughputScope, FifoTopic,
@@ -35,17 +35,17 @@ levada_wire::names! {
 use TopicAttributeName as Name;
 
 impl TopicAttributeName {
-    /// Whether it is the ARN of a role that may write logs of deliveries.
+    /// Whether the attribute is the ARN of a role for delivery status logging.
     fn is_role(self) -> bool {
         self.as_str().ends_with("FeedbackRoleArn")
     }
 
-    /// Whether it is the share of successful deliveries that are logged.
+    /// Whether the attribute is the percentage of successful deliveries to log.
     fn is_sample_rate(self) -> bool {
         self.as_str().ends_with("FeedbackSampleRate")
     }
 
-    /// Whether only a FIFO topic has it.
+    /// Whether the attribute is valid only for FIFO topics.
     const fn is_fifo_only(self) -> bool {
         matches!(
             self,
@@ -53,7 +53,7 @@ impl TopicAttributeName {
         )
     }
 
-    /// Whether an empty value takes the attribute away.
+    /// Whether an empty value removes the attribute.
     fn is_removable(self) -> bool {
         self.is_role()
             || matches!(
@@ -63,7 +63,7 @@ impl TopicAttributeName {
     }
 }
 
-/// What deduplication ids are told apart within.
+/// The scope within which deduplication IDs must be unique.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FifoThroughputScope {
     /// The topic.
@@ -73,40 +73,40 @@ pub enum FifoThroughputScope {
     MessageGroup,
 }
 
-/// Subscriptions, by what became of them.
+/// The number of subscriptions in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SubscriptionCounts {
     /// Confirmed.
     pub confirmed: u64,
     /// Waiting for confirmation.
     pub pending: u64,
-    /// Deleted a moment ago.
+    /// Deleted.
     pub deleted: u64,
 }
 
-/// Attributes that a client sets or has set, with what they mean.
+/// A topic's attributes, or a change to them, in raw and parsed form.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicAttributes {
-    /// Names and values as they are answered. In a change an empty value removes the attribute.
+    /// The names and values as they are returned to clients. In a change, an empty value removes the attribute.
     pub verbatim: BTreeMap<String, String>,
     /// How deliveries over HTTP are retried.
     pub delivery_policy: Option<TopicDeliveryPolicy>,
-    /// Bytes of a message or a batch, 1,024 to 1,048,576.
+    /// The size limit of a message or a batch, 1,024 to 1,048,576 bytes.
     pub maximum_message_size_bytes: Option<u32>,
     /// 1 or 2.
     pub signature_version: Option<u8>,
     /// Whether it is a FIFO topic.
     pub fifo_topic: Option<bool>,
-    /// Whether a deduplication id is made from the message where none is given.
+    /// Whether a missing deduplication ID is derived from the message.
     pub content_based_deduplication: Option<bool>,
-    /// What deduplication ids are told apart within.
+    /// The scope within which deduplication IDs must be unique.
     pub fifo_throughput_scope: Option<FifoThroughputScope>,
-    /// Days for which the archive keeps messages, 1 to 365.
+    /// The retention period of the archive, 1 to 365 days.
     pub archive_retention_days: Option<u32>,
 }
 
 impl TopicAttributes {
-    /// Attributes of a topic to be made. Its name was checked.
+    /// Parses the attributes of a new topic, whose name has been validated.
     pub(super) fn for_create(
         attributes: &BTreeMap<String, String>,
         fifo: bool,
@@ -120,7 +120,7 @@ impl TopicAttributes {
             }
             read.set(known, value)?;
         }
-        // An empty value at creation is as if it had not been set; so is a topic that is not FIFO.
+        // At creation, an empty value and `FifoTopic=false` count as unset.
         read.verbatim.retain(|_, value| !value.is_empty());
         if !fifo {
             read.verbatim.remove(Name::FifoTopic.as_str());
@@ -128,7 +128,7 @@ impl TopicAttributes {
         Ok(read)
     }
 
-    /// A change of one attribute of a topic that is FIFO or is not. [`Self::with`] comes after.
+    /// Parses a change to one attribute, to be applied by [`Self::with`].
     pub(super) fn for_set(name: &str, value: &str, fifo: bool) -> Result<Self, AttributeError> {
         let unknown = || AttributeError::Unknown(name.to_owned());
         let known = Name::from_name(name).ok_or_else(unknown)?;
@@ -140,12 +140,12 @@ impl TopicAttributes {
         Ok(read)
     }
 
-    /// Attributes as the catalog keeps them. What cannot be read counts as not set.
+    /// Parses the attributes that are stored in the catalog. Unparsable values count as unset.
     pub fn from_stored<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a String)>) -> Self {
         let mut read = Self::default();
         for (name, value) in attributes {
             let known = Name::from_name(name);
-            // Validated when it was set; a value that a newer version allows is as good as none.
+            // The value was validated when it was set. One that only a newer version allows counts as unset.
             if known.is_none_or(|known| read.set(known, value).is_err()) {
                 read.verbatim.insert(name.clone(), value.clone());
             }
@@ -153,7 +153,7 @@ impl TopicAttributes {
         read
     }
 
-    /// Reads one attribute, and keeps its text.
+    /// Parses one attribute, and stores its text.
     fn set(&mut self, name: Name, value: &str) -> Result<(), AttributeError> {
         let wire_name = name.as_str();
         let mut kept = value.to_owned();
@@ -161,7 +161,7 @@ impl TopicAttributes {
         match name {
             _ if value.is_empty() && name.is_removable() => {}
             Name::DeliveryPolicy => {
-                // One without anything takes away what there was.
+                // An empty policy removes the existing one.
                 self.delivery_policy = TopicDeliveryPolicy::parse(value)?;
                 let policy = self.delivery_policy.as_ref();
                 kept = policy.map_or_else(String::new, TopicDeliveryPolicy::to_text);
@@ -203,11 +203,11 @@ impl TopicAttributes {
             Name::ArchivePolicy => {
                 self.archive_retention_days = archive_days(value)?;
                 if self.archive_retention_days.is_none() {
-                    // An empty policy ends the archive.
+                    // An empty policy disables the archive.
                     kept = String::new();
                 }
             }
-            // AWS looks at the key when it is used.
+            // AWS validates the key only when it is used.
             Name::KmsMasterKeyId => {}
             _ if name.is_sample_rate() => drop(number(name, value, 0..=100)?),
             _ => check_role(wire_name, value)?,
@@ -216,7 +216,7 @@ impl TopicAttributes {
         Ok(())
     }
 
-    /// The whole set of attributes that comes of `changes` to these.
+    /// Returns these attributes with `changes` applied.
     pub fn with(&self, changes: &Self) -> Self {
         let mut verbatim = self.verbatim.clone();
         for (name, value) in &changes.verbatim {
@@ -227,8 +227,7 @@ impl TopicAttributes {
         Self::from_stored(&verbatim)
     }
 
-    /// Whether a request to make a topic that exists asks for other attributes than it has. Those that the request
-    /// leaves out do not count.
+    /// Whether a repeated `CreateTopic` request differs from the existing attributes. Omitted attributes are ignored.
     pub fn differs_from(&self, existing: &Self) -> bool {
         let same = |name: &str, value: &str| match existing.verbatim.get(name) {
             Some(set) if set == value => true,
@@ -252,7 +251,7 @@ impl TopicAttributes {
         !self.verbatim.iter().all(|(name, value)| same(name, value))
     }
 
-    /// What validation of a message must know.
+    /// Returns the settings that message validation depends on.
     pub fn facts(&self) -> TopicFacts {
         TopicFacts {
             fifo: self.fifo_topic == Some(true),
@@ -263,17 +262,18 @@ impl TopicAttributes {
         }
     }
 
-    /// The policy as set, if one was.
+    /// The access policy, if one was set.
     pub fn policy(&self) -> Option<&str> {
         self.verbatim.get(Name::Policy.as_str()).map(String::as_str)
     }
 
-    /// The version of the signatures of what is sent: 1 or 2.
+    /// The signature version of notifications: 1 or 2.
     pub fn signature_version(&self) -> u8 {
         self.signature_version.unwrap_or(1)
     }
 
-    /// What `GetTopicAttributes` answers, sorted by name. `beginning_archive_time` is of a topic with an archive.
+    /// Returns the attributes for `GetTopicAttributes`, sorted by name. `beginning_archive_time` is set if the topic
+    /// has an archive.
     pub fn describe(
         &self,
         topic: &TopicArn,
@@ -303,7 +303,7 @@ impl TopicAttributes {
     }
 }
 
-/// Up to 100 characters, none of which is a control character. From memory.
+/// Checks for at most 100 characters and no control characters. Not verified against AWS.
 fn check_display_name(value: &str) -> Result<(), AttributeError> {
     let fits = value.chars().count() <= TOPIC_DISPLAY_NAME_LEN_MAX;
     if fits && !value.chars().any(char::is_control) {
@@ -313,7 +313,7 @@ fn check_display_name(value: &str) -> Result<(), AttributeError> {
     }
 }
 
-/// Digits only.
+/// Parses a number that consists only of digits.
 fn number(name: Name, value: &str, bounds: RangeInclusive<u32>) -> Result<u32, AttributeError> {
     let digits = !value.is_empty() && value.bytes().all(|b| b.is_ascii_digit());
     let number = value.parse().ok().filter(|n| digits && bounds.contains(n));
@@ -323,7 +323,7 @@ fn number(name: Name, value: &str, bounds: RangeInclusive<u32>) -> Result<u32, A
     })
 }
 
-/// The ARN of a role. From memory.
+/// Checks for a role ARN. Not verified against AWS.
 pub(super) fn check_role(name: &str, value: &str) -> Result<(), AttributeError> {
     if arn::is_arn_of(value, "iam", "role/") {
         Ok(())
@@ -336,7 +336,8 @@ pub(super) fn check_role(name: &str, value: &str) -> Result<(), AttributeError> 
     }
 }
 
-/// `{"MessageRetentionPeriod": 1 to 365}`; `{}` ends the archive. Wordings from memory.
+/// Parses `{"MessageRetentionPeriod": 1 to 365}`. `{}` disables the archive. The error messages are not verified
+/// against AWS.
 fn archive_days(value: &str) -> Result<Option<u32>, AttributeError> {
     const NAME: &str = "ArchivePolicy";
     const MEMBER: &str = "MessageRetentionPeriod";
@@ -364,7 +365,7 @@ fn archive_days(value: &str) -> Result<Option<u32>, AttributeError> {
         })
 }
 
-/// The error of an action that sets several attributes.
+/// Converts to the error of an action that sets several attributes.
 pub(super) fn among_several<T>(result: Result<T, AttributeError>) -> Result<T, SnsError> {
     result.map_err(AttributeError::among_several)
 }

@@ -1,7 +1,7 @@
-//! A topic's access policy: the one that AWS gives a new topic, what one must be to be set, and how `AddPermission`
-//! and `RemovePermission` change it.
+//! A topic's access policy: the default for a new topic, its validation, and its updates by `AddPermission` and
+//! `RemovePermission`.
 //!
-//! What a policy means is another crate's.
+//! Policies are evaluated in another crate.
 
 use levada_types::AccountId;
 use levada_types::limits::{TOPIC_POLICY_BYTES_MAX, TOPIC_POLICY_STATEMENTS_MAX};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::attribute_error::AttributeError;
 use super::{AddPermissionRequest, RemovePermissionRequest, SnsError, TopicArn};
 
-/// What a policy of a topic can allow, without `SNS:`. AWS takes no wildcards.
+/// The actions that a topic policy can allow, without `SNS:`. AWS accepts no wildcards.
 const ACTIONS: &[&str] = &[
     "GetTopicAttributes",
     "SetTopicAttributes",
@@ -28,13 +28,13 @@ const ACTIONS: &[&str] = &[
     "TagResource",
     "UntagResource",
 ];
-/// What the policy of a new topic allows its owner.
+/// The number of leading `ACTIONS` that the default policy grants to the owner.
 const OWNERS: usize = 8;
 const OUT_OF_SCOPE: &str = "Policy statement action out of service scope!";
-/// Of an account that cannot be.
+/// The error for an invalid account ID.
 pub(super) const NO_PRINCIPAL: &str = "Policy Error: PrincipalNotFound";
 
-/// The policy of a topic that none was set for: its owner may do everything.
+/// Returns the default policy of a topic, which gives its owner full access.
 pub fn default_policy(arn: &TopicArn) -> String {
     let actions: Vec<String> = ACTIONS[..OWNERS]
         .iter()
@@ -55,33 +55,34 @@ pub fn default_policy(arn: &TopicArn) -> String {
     .to_string()
 }
 
-/// Whether a policy can open an action to other accounts: one that the policy of a new topic names. The other actions are the
-/// owner's account's.
+/// Whether a policy can grant an action to other accounts. That holds for the actions in the default policy; all others
+/// are restricted to the owner's account.
 pub fn is_shared_action(action: &str) -> bool {
     ACTIONS[..OWNERS].contains(&action)
 }
 
-/// Whether an action is one that a topic's policy can name. Names have no case in policies.
+/// Whether an action is valid in a topic policy. Action names are case-insensitive.
 fn is_action(name: &str) -> bool {
     ACTIONS
         .iter()
         .any(|action| action.eq_ignore_ascii_case(name))
 }
 
-/// A policy as it is kept. It must be a JSON object with statements, whose actions are a topic's.
+/// Validates a policy and returns its stored form. It must be a JSON object with statements that contain only topic
+/// actions.
 pub(super) fn read(text: &str) -> Result<String, AttributeError> {
     let refuse = |reason: &'static str| AttributeError::Invalid(reason.into());
     if text.len() > TOPIC_POLICY_BYTES_MAX {
-        // From memory.
+        // Not verified against AWS.
         return Err(refuse("Policy Error: the policy is too long"));
     }
-    // AWS says no more of a policy that cannot be read.
+    // AWS gives no further detail for an unparsable policy.
     let statements = Statements::parse(text).ok_or_else(|| refuse("Policy Error: null"))?;
     if statements.len() == 0 || !statements.iter().all(Value::is_object) {
         return Err(refuse("Policy Error: null"));
     }
     if statements.len() > TOPIC_POLICY_STATEMENTS_MAX {
-        // From memory.
+        // Not verified against AWS.
         return Err(refuse("Policy Error: too many statements"));
     }
     let in_scope = |action: &Value| {
@@ -106,7 +107,7 @@ pub(super) fn read(text: &str) -> Result<String, AttributeError> {
     Ok(statements.into_answered(text))
 }
 
-/// Whether the accounts that a statement is for can be any. Who else is in them is not known here.
+/// Whether a statement's principals have well-formed account IDs. Their existence is not checked.
 fn names_accounts(statement: &Value) -> bool {
     let names = ["Principal", "NotPrincipal"].map(|of| statement.get(of)?.get("AWS"));
     let is_one = |name: &Value| {
@@ -126,7 +127,7 @@ fn names_accounts(statement: &Value) -> bool {
     })
 }
 
-/// What `AddPermission` can name.
+/// Checks that `AddPermission` can grant the action.
 pub(super) fn check_grantable(action: &str) -> Result<(), SnsError> {
     if is_action(action) {
         Ok(())
@@ -136,14 +137,14 @@ pub(super) fn check_grantable(action: &str) -> Result<(), SnsError> {
 }
 
 impl AddPermissionRequest {
-    /// The topic's policy with the new statement. `policy` is the one that it has, the default one counted.
+    /// Returns `policy`, the topic's current or default policy, with the new statement added.
     pub fn add_to(&self, policy: &str, arn: &TopicArn) -> Result<String, SnsError> {
         let mut statements = parse(policy)?;
         if statements.has(&self.label) {
             return Err(SnsError::invalid_parameter("Statement already exists"));
         }
         if statements.len() >= TOPIC_POLICY_STATEMENTS_MAX {
-            // From memory.
+            // Not verified against AWS.
             return Err(SnsError::invalid_parameter(
                 "Policy Error: too many statements",
             ));
@@ -161,7 +162,7 @@ impl AddPermissionRequest {
 }
 
 impl RemovePermissionRequest {
-    /// The topic's policy without the statement. A label that it has not changes nothing.
+    /// Returns `policy` without the statement. An unknown label changes nothing.
     pub fn remove_from(&self, policy: &str) -> Result<String, SnsError> {
         let mut statements = parse(policy)?;
         statements.remove(&self.label);
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_policy_can_itself_be_set() {
+    fn default_policy_passes_validation() {
         let policy = default_policy(&arn());
         assert_eq!(read(&policy).as_ref(), Ok(&policy));
         let value: Value = serde_json::from_str(&policy).unwrap();
@@ -206,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_shared() {
+    fn only_default_policy_actions_can_be_shared() {
         for (action, shared) in [
             ("Publish", true),
             ("DeleteTopic", true),
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_comes_and_goes() {
+    fn statement_is_added_and_removed() {
         let first = default_policy(&arn());
         let second = add("one", &["000000000002"], &["Publish"])
             .add_to(&first, &arn())
@@ -260,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_policy_of_a_topic_is_refused() {
+    fn invalid_topic_policy_is_rejected() {
         let refused = |text: &str| match read(text).unwrap_err() {
             AttributeError::Invalid(reason) => reason.into_owned(),
             AttributeError::Unknown(name) => panic!("{name}"),
@@ -310,12 +311,12 @@ mod tests {
     }
 
     #[test]
-    fn a_single_statement_is_answered_in_a_list() {
+    fn single_statement_is_returned_as_list() {
         let statement = json!({"Effect": "Allow", "Action": "SNS:Publish"});
         let single = json!({"Id": "a", "Statement": statement}).to_string();
         let listed = json!({"Id": "a", "Statement": [statement]});
         assert_eq!(read(&single), Ok(listed.to_string()));
-        // Else it comes back as it was set.
+        // Otherwise the policy is returned exactly as set.
         let spaced = serde_json::to_string_pretty(&listed).unwrap();
         assert_eq!(read(&spaced), Ok(spaced));
     }

@@ -54,7 +54,7 @@ impl Dispatcher {
         Some(if has_consent { route } else { checked })
     }
 
-    /// Records an attempt that `Host::deliver` has not recorded.
+    /// Traces an attempt that `Host::deliver` has not traced.
     fn traced(&self, message: &OutboundMessage, report: Report) -> Report {
         if let Some(parent) = message.span {
             let kind = if report.verdict == Verdict::Delivered {

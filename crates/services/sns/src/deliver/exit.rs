@@ -1,4 +1,5 @@
-//! Sends one message out of this node: through the transport that the operator has configured, else into the outbox.
+//! Sends one message through the transport that the operator has configured, or stores it in the outbox if there is
+//! none.
 
 use crate::platform_store::EndpointNote;
 use crate::platform_store::PlatformEndpoint;
@@ -10,7 +11,7 @@ use tracing::warn;
 
 use super::outbox::{EntryInfo, Outbox};
 
-/// Why a message is not sent, in words that name the setting to change.
+/// The reason why a message is not sent, including the setting to change.
 type Reason = &'static str;
 
 const NO_MAIL: Reason = "no mail server is configured: set [delivery.mail]";
@@ -30,9 +31,9 @@ pub(super) struct Exit {
 /// Settings that decide, besides the configured senders, where a message goes.
 #[derive(Clone, Copy, Debug)]
 pub struct ExitSettings {
-    /// The operator has configured the platforms' addresses: every push message is sent there.
+    /// Whether the operator has configured the push platforms' addresses. If so, every push message is sent there.
     pub has_platforms: bool,
-    /// Copies of sent messages are kept in the outbox.
+    /// Whether copies of sent messages are stored in the outbox.
     pub keeps_copies: bool,
 }
 
@@ -84,12 +85,12 @@ impl Exit {
         }
     }
 
-    /// Whether a message is for a function that nobody would run.
+    /// Whether the message is for a function, and no external Lambda endpoint is configured.
     pub(super) fn lacks_function(&self, outbound: &Outbound) -> bool {
         matches!(outbound, Outbound::Lambda(_)) && self.why_not_sent(outbound).is_some()
     }
 
-    /// Why a message can't be sent; None if it can.
+    /// Returns the reason why a message cannot be sent, or `None` if it can.
     fn why_not_sent(&self, outbound: &Outbound) -> Option<Reason> {
         let (leaves, reason) = match outbound {
             Outbound::Http(_) | Outbound::Firehose { .. } => return None,
@@ -107,7 +108,7 @@ impl Exit {
         (!leaves).then_some(reason)
     }
 
-    /// Records what a platform reported of a phone.
+    /// Applies the endpoint update that a push platform reported.
     async fn note(&self, endpoint: &PlatformEndpoint, fate: &Fate) {
         let note = match fate {
             Fate::Keep => return,

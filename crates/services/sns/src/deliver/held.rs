@@ -22,10 +22,10 @@ use crate::recipients;
 
 /// How often a blocked queue is checked.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The most that one receive returns.
+/// Maximum number of messages per receive.
 const BATCH_MESSAGES_MAX: usize = 10;
 
-/// One part of a subscription's implicit queue.
+/// One partition of a subscription's implicit queue.
 pub(super) struct HeldCopies<'a> {
     pub(super) host: &'a Host,
     pub(super) queue: &'a Arc<Queue>,
@@ -33,7 +33,8 @@ pub(super) struct HeldCopies<'a> {
 }
 
 impl HeldCopies<'_> {
-    /// Returns when the part is empty or the destination is blocked. The pool starts another worker if messages remain.
+    /// Moves copies until the queue partition is empty or the destination is blocked. The pool starts another worker if
+    /// messages remain.
     pub(super) async fn forward(&self, subscription: u64, stop: &CancellationToken) {
         let (broker, id) = (self.host.broker(), self.queue.id);
         while !stop.is_cancelled() && broker.has_claimable(id, self.partition) {
@@ -58,7 +59,7 @@ impl HeldCopies<'_> {
         }
     }
 
-    /// The inner error says why the destination is blocked.
+    /// Moves one batch. The inner error is the reason why the destination is blocked.
     async fn forward_batch(&self, subscription: u64) -> Result<Result<(), String>, RouteError> {
         let broker = self.host.broker();
         let find = async || {

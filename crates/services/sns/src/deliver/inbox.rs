@@ -1,7 +1,7 @@
-//! One part of a subscription's delivery queue, as a worker sees it.
+//! A worker's view of one partition of a subscription's delivery queue.
 //!
-//! It stops its worker by itself when there is nothing left to do for that: no message has come for a while, another
-//! node leads the part, the subscription is gone, or its delivery settings have changed.
+//! The inbox stops its worker when the queue partition has been idle for a while, another node becomes its leader, the
+//! subscription is deleted, or the delivery settings change.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -32,7 +32,7 @@ use crate::deliver::worker::{ClaimResult, Claimed, Inbox, InboxError};
 use crate::limits::CLAIM_TIME_MIN;
 use crate::queue_policy::topic_may_send;
 
-/// A part of a delivery queue.
+/// One partition of a delivery queue.
 pub(super) struct PartInbox {
     host: Arc<Host>,
     broker: Broker,
@@ -41,7 +41,7 @@ pub(super) struct PartInbox {
     number: u64,
     settings: Settings,
     known: Mutex<Known>,
-    /// Number of claimed messages whose outcome the queue does not have yet.
+    /// The number of claimed messages whose outcome is not recorded in the queue yet.
     under_way: AtomicUsize,
     wake: Wakeup,
     stop: CancellationToken,
@@ -55,7 +55,7 @@ struct Known {
 }
 
 impl Known {
-    /// Loads the rows; None if the subscription is gone.
+    /// Loads the rows. Returns `None` if the subscription was deleted.
     async fn load(broker: &Broker, number: u64) -> Result<Option<Self>, RouteError> {
         let Some(row) = broker.find_subscription(number).await? else {
             return Ok(None);
@@ -69,7 +69,7 @@ impl Known {
 #[derive(Clone, Debug)]
 pub(super) struct Claim {
     receipt: Receipt,
-    /// Whether the message asks to confirm the subscription; such a message never becomes a dead letter.
+    /// Whether the message is a subscription confirmation, which never becomes a dead letter.
     is_confirmation: bool,
     first_claimed_at: Timestamp,
     span: Option<SpanContext>,
@@ -84,7 +84,7 @@ enum DeadLetterQueue {
 }
 
 impl PartInbox {
-    /// Opens a part for a worker; None if the subscription does not exist.
+    /// Opens a queue partition for a worker. Returns `None` if the subscription does not exist.
     pub(super) async fn open(
         host: Arc<Host>,
         queue: Arc<Queue>,
@@ -126,8 +126,8 @@ impl PartInbox {
         known.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The current rows; None if this worker has to end, as another node leads the part, the subscription is gone, or
-    /// its settings have changed.
+    /// Returns the current rows, or `None` if this worker must stop because the leader changed, the subscription was
+    /// deleted, or its settings changed.
     async fn current(&self) -> Result<Option<Known>, RouteError> {
         if !self.broker.leads_part(self.partition) {
             return Ok(None);
@@ -151,7 +151,7 @@ impl PartInbox {
         Ok(Some(now))
     }
 
-    /// Stops the worker, and waits until that drops this future.
+    /// Cancels the worker, and waits for it to drop this future.
     async fn end(&self) -> Infallible {
         self.stop.cancel();
         std::future::pending().await
@@ -226,12 +226,12 @@ impl PartInbox {
         }
     }
 
-    /// Counts one message of the topic.
+    /// Increments a message metric of the topic.
     fn count(&self, counted: Counted) {
         self.broker.count(counted, self.known().topic.row.topic, 1);
     }
 
-    /// Handles the queue's answer to an outcome. If the queue is gone there is nothing to do.
+    /// Handles the result of recording an outcome. A deleted queue counts as success.
     fn settled(&self, result: Result<(), RouteError>) -> Result<(), InboxError> {
         match result {
             Ok(()) | Err(RouteError::NoSuchQueue) => {
@@ -266,7 +266,7 @@ impl PartInbox {
         } = policy.dead_letter_target;
         let found = self.broker.find_queue(account, &region, &name).await?;
         let topic = self.known().topic;
-        // A FIFO queue needs a group, which messages of standard topics need not have.
+        // A FIFO queue requires a group, which messages of standard topics may lack.
         let found = found.filter(|queue| {
             !queue.settings.fifo && topic_may_send(&self.host.access, &topic, queue)
         });
@@ -309,7 +309,7 @@ impl PartInbox {
             }
             DeadLetterQueue::Available(to) => {
                 let id: [u8; 16] = rand::random();
-                // If it was not moved, another worker has claimed it meanwhile, and will give it up.
+                // If the message was not moved, another worker has claimed it and will move it.
                 let moved = self
                     .broker
                     .move_claimed(&self.queue, claim.receipt, "", &to, id);
@@ -332,7 +332,7 @@ impl Inbox for PartInbox {
             let Some(known) = self.current().await.map_err(failed)? else {
                 match self.end().await {}
             };
-            // Enabled before the claim, so that a wake in between is not missed.
+            // Enabled before the claim, so that a concurrent wakeup is not missed.
             let mut woken = std::pin::pin!(self.wake.messages.notified());
             woken.as_mut().enable();
             match self.receive(max).await {

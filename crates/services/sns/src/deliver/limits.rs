@@ -1,22 +1,22 @@
-//! The limits of a node's workers, with their reasons. Those of sockets and attempts are in `levada-outbound`.
+//! The limits of a node's delivery workers. Socket and attempt limits are in `levada-outbound`.
 
 use std::time::Duration;
 
-/// Limit of workers at one time: each takes some KiB, and they share far fewer sockets. Beyond it parts take turns.
+/// Maximum number of concurrent workers. Each uses a few KiB, and they share far fewer sockets. Beyond this limit,
+/// queue partitions are time-sliced.
 pub(super) const WORKERS_MAX: usize = 4_096;
-/// How long a worker runs at least while other parts wait for its place.
+/// The minimum run time of a worker before it is preempted for a waiting queue partition.
 pub(super) const TURN: Duration = Duration::from_secs(10);
-/// How often it is checked whether a worker's turn is over, while other parts wait.
+/// How often time slices are checked while queue partitions wait for a worker.
 pub(super) const TURN_CHECK_EVERY: Duration = Duration::from_secs(1);
-/// How long a worker stays without messages. It remembers how its endpoint is doing, and how many messages that got in
-/// the current second.
+/// How long a worker stays alive without messages, retaining its endpoint's health and rate limit state.
 pub(super) const LINGER: Duration = Duration::from_secs(30);
-/// How long an idle worker stays while other parts wait for a worker: the period of its rate limit.
+/// The idle timeout while other queue partitions wait for a worker. It equals the rate limit period.
 pub(super) const CONTENDED_LINGER: Duration = Duration::from_secs(1);
 /// The memory of a delivery, in multiples of its stored message: that message, and an envelope in which JSON escapes every byte.
 pub(super) const RENDERED_COPIES: usize = 8;
 
-/// The shortest wait of a message that neither its endpoint nor its dead-letter queue has accepted.
+/// The minimum retry delay of a message that neither its endpoint nor its dead-letter queue has accepted.
 pub(super) const DEAD_LETTER_RETRY_MIN: Duration = Duration::from_secs(5);
-/// The longest such wait. Retries end with the delivery queue's retention period.
+/// The maximum retry delay of such a message. Retries end with the delivery queue's retention period.
 pub(super) const DEAD_LETTER_RETRY_MAX: Duration = Duration::from_secs(3_600);

@@ -1,5 +1,5 @@
-//! Deliveries to subscriptions' endpoints: a worker for each part of a delivery queue that this node leads and in which
-//! messages wait, and the node's signature.
+//! Delivery to subscription endpoints. This node runs a worker for each non-empty partition of a delivery queue that it
+//! leads, and signs the notifications.
 
 mod dispatch;
 mod exit;
@@ -45,7 +45,7 @@ use crate::replays::carry_out_replays;
 use crate::signer::MessageSigner;
 use crate::transport::Senders;
 
-/// Pause before the certificate is stored again.
+/// The delay before another attempt to store the certificate.
 const CERTIFICATE_PAUSE: Duration = Duration::from_secs(1);
 
 /// This node's outbound deliveries.
@@ -103,7 +103,7 @@ impl Deliveries {
         std::future::pending().await
     }
 
-    /// Continues stored fan-outs. `refused` counts the copies that queues' policies refuse.
+    /// Continues stored fan-outs. `denied` counts the copies that queue policies deny.
     pub(crate) async fn fan_out(
         &self,
         host: &Host,
@@ -150,7 +150,7 @@ impl Deliveries {
     }
 }
 
-/// An endpoint as it is shown and logged: without a user name and password.
+/// Returns an endpoint without its user name and password, for display and logs.
 pub(crate) fn endpoint_shown(endpoint: &str) -> String {
     match levada_outbound::Endpoint::parse(endpoint) {
         Ok(url) if url.user().is_some() => url.without_user(),

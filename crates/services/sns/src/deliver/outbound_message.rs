@@ -1,4 +1,4 @@
-//! A message from a delivery queue, and its conversion to what its protocol sends.
+//! A message from a delivery queue, and its conversion to the format of its protocol.
 
 use std::sync::Arc;
 
@@ -24,9 +24,9 @@ use crate::transport::{
     TextMessage,
 };
 
-/// The subject of mails that ask to confirm.
+/// The subject of confirmation emails.
 const CONFIRMATION_SUBJECT: &str = "AWS Notification - Subscription Confirmation";
-/// Limit of characters of a topic's display name at the beginning of a text message. As documented.
+/// The documented maximum length of the topic's display name at the start of an SMS message.
 const NAME_IN_TEXT_LEN_MAX: usize = 10;
 
 /// A message, and the subscription that it is for.
@@ -35,13 +35,13 @@ pub(super) struct OutboundMessage {
     pub(super) row: Arc<Subscription>,
     /// The content type of HTTP posts.
     pub(super) content_type: String,
-    /// Its permit also covers the form that its protocol sends.
+    /// The stored message. Its memory permit also covers the converted message.
     pub(super) payload: Buffer<Bytes>,
     pub(super) span: Option<SpanContext>,
 }
 
-/// A message in the form that its transport takes, and for an app its endpoint, as the platform may report that the phone
-/// is gone.
+/// A message in the format of its transport. A push message comes with its platform endpoint, which the platform's
+/// response may disable or update.
 pub(super) type Prepared = (Outbound, Option<PlatformEndpoint>);
 
 /// A message whose payload was decoded.
@@ -51,14 +51,14 @@ struct DecodedMessage<'a> {
     notification: StoredNotification,
 }
 
-/// Whether a payload asks to confirm a subscription.
+/// Whether a payload is a subscription confirmation.
 pub(super) fn asks_to_confirm(payload: &Bytes) -> bool {
     let stored = StoredMessage::from_payload(payload.clone()).ok();
     let notification = stored.and_then(|stored| stored.notification);
     notification.is_some_and(|notification| !notification.subscribe_url.is_empty())
 }
 
-/// Whether what a protocol delivers contains the signature: the others' messages are not signed.
+/// Whether the protocol delivers the signature. Messages for other protocols are not signed.
 fn shows_signature(protocol: SubscriptionProtocol) -> bool {
     use SubscriptionProtocol as P;
     match protocol {
@@ -110,7 +110,7 @@ impl OutboundMessage {
         Ok((outbound, None))
     }
 
-    /// What an entry of the outbox says of the message.
+    /// Returns the message's metadata for an outbox entry.
     pub(super) fn entry_info(&self) -> EntryInfo {
         let stored = StoredMessage::from_payload(self.payload.clone()).ok();
         let of = stored.and_then(|stored| stored.notification);
@@ -153,7 +153,7 @@ impl DecodedMessage<'_> {
         std::str::from_utf8(&self.stored.body).unwrap_or_default()
     }
 
-    /// The text, or the document around it unless the subscription gets raw messages.
+    /// Returns the JSON envelope, or only the text for raw delivery.
     fn document(&self) -> Bytes {
         self.stored.clone().into_delivered().body
     }
@@ -203,7 +203,8 @@ impl DecodedMessage<'_> {
         Outbound::Mail(mail.with_id(self.mail_id()))
     }
 
-    /// An id of this message to this subscription: two subscriptions of one mailbox get a mail each.
+    /// Returns an ID that is unique per message and subscription, so that a mailbox with two subscriptions gets both
+    /// emails.
     fn mail_id(&self) -> String {
         let arn = self.arn();
         let subscription = arn.rsplit(':').next().unwrap_or_default();
@@ -261,7 +262,7 @@ impl DecodedMessage<'_> {
         })
     }
 
-    /// A line of JSON; or the raw message, to which nothing is added.
+    /// Builds a Firehose record: the envelope as one line of JSON, or the unchanged raw message.
     fn record(&self) -> Outbound {
         let mut data = self.document().to_vec();
         if !self.stored.subscription_arn.is_empty() {
@@ -293,7 +294,7 @@ impl DecodedMessage<'_> {
     }
 }
 
-/// A JSON document without the white space between its parts.
+/// Removes the whitespace outside strings from a JSON document.
 fn on_one_line(document: &[u8]) -> Vec<u8> {
     let (mut is_text, mut is_escaped) = (false, false);
     let mut kept = document.to_vec();
@@ -308,12 +309,12 @@ fn on_one_line(document: &[u8]) -> Vec<u8> {
     kept
 }
 
-/// The outcome if something can't be looked up now.
+/// The outcome of a failed lookup, which is retried without counting an attempt.
 fn not_now(error: RouteError) -> Report {
     Report::not_tried(error)
 }
 
-/// A message for an app on a phone.
+/// Builds a mobile push message.
 pub(super) fn push_message(
     endpoint: &PlatformEndpoint,
     text: String,
@@ -348,7 +349,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_white_space_between_parts_goes() {
+    fn whitespace_is_removed_only_outside_strings() {
         let document = "{\n  \"a b\" : \"c \\\" \\\\\",\n  \"d\" : { }\n}";
         let line = r#"{"a b":"c \" \\","d":{}}"#;
         assert_eq!(on_one_line(document.as_bytes()), line.as_bytes());

@@ -1,7 +1,7 @@
 //! Writes to the outbox: messages that can't be sent, and copies of sent ones.
 //!
-//! An entry's id is derived from its message and its subscription, so that a message that is delivered twice, as after
-//! a worker has died, is there once.
+//! An entry's ID is derived from its message and subscription, so a message that is delivered twice, such as after a
+//! worker crash, has only one entry.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,14 +15,14 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use tracing::{debug, warn};
 
-/// How long an entry is kept.
+/// The retention period of an entry.
 pub(crate) const KEPT: Duration = Duration::from_secs(86_400);
-/// How often older entries are removed.
+/// How often expired entries are removed.
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
-/// Limit of characters of a text that a list shows.
+/// Maximum length of the text preview in a listing.
 const BEGINNING_CHARS_MAX: usize = 100;
 
-/// What an entry says of a message, besides what is sent.
+/// The metadata of an outbox entry.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EntryInfo {
     /// The subscription's protocol, or the corresponding one for a message published directly to a phone.
@@ -52,11 +52,11 @@ impl EntryInfo {
     }
 }
 
-/// The outbox, as this node writes it. Cloned freely.
+/// This node's outbox writer. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Outbox {
     broker: Broker,
-    /// Held while room is checked for and made, by one task at a time.
+    /// Serializes the capacity check and the eviction.
     turn: Arc<Semaphore>,
     /// Reasons that were logged already.
     logged: Arc<Mutex<BTreeSet<&'static str>>>,
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_one_entry_for_each_subscription() {
+    fn entry_id_is_unique_per_message_and_subscription() {
         assert_eq!(entry_info(1).id(), entry_info(1).id());
         assert_ne!(entry_info(1).id(), entry_info(2).id());
         let other = EntryInfo {
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_what_it_is_and_why_it_is_here() {
+    fn entry_has_metadata_and_unsent_reason() {
         let mail = Outbound::Mail(Mail::json(
             "ann@example.com",
             Some("Shop"),
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_shows_the_beginning_of_a_long_text() {
+    fn long_text_is_truncated_in_preview() {
         let text = Outbound::Sms(TextMessage {
             to: "+1".to_owned(),
             message: "ü€".repeat(1_000),

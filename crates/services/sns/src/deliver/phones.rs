@@ -16,9 +16,9 @@ use crate::transport::{Outbound, TextMessage};
 /// A message for one phone.
 #[derive(Clone, Debug)]
 pub(crate) enum PhoneMessage {
-    /// A phone, as a text message.
+    /// An SMS message.
     Text {
-        /// The number, as E.164 has it.
+        /// The phone number, in E.164 format.
         to: String,
         /// The text.
         message: String,
@@ -27,13 +27,13 @@ pub(crate) enum PhoneMessage {
         /// The message's id.
         message_id: String,
     },
-    /// An app on a phone.
+    /// A mobile push notification.
     App {
-        /// Its endpoint.
+        /// The platform endpoint.
         endpoint: Box<PlatformEndpoint>,
         /// The text.
         message: String,
-        /// The text is the platform's own document.
+        /// Whether the text is a platform-specific JSON payload.
         is_platforms: bool,
         /// The message's attributes.
         attributes: MessageAttributeMap,
@@ -47,11 +47,11 @@ pub(crate) enum PhoneMessage {
 /// The result of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PushOutcome {
-    /// The next server on the way has taken it.
+    /// The SMS gateway or push platform accepted the message.
     Taken,
-    /// It failed, and may succeed later.
+    /// The attempt failed, and a retry may succeed.
     NotNow(String),
-    /// It failed for good.
+    /// The attempt failed permanently.
     Refused(String),
     /// The app was uninstalled; the endpoint was disabled.
     Disabled,
@@ -112,7 +112,7 @@ pub(super) async fn send(exit: &Exit, message: PhoneMessage) -> PushOutcome {
 fn outcome(report: Report) -> PushOutcome {
     match (report.verdict, report.fate) {
         (Verdict::Delivered, _) => PushOutcome::Taken,
-        // Not an error: that would have the publisher's SDK send it again at once, up to four times.
+        // Reported as success, because an error would make the publisher's SDK resend it immediately, up to four times.
         (Verdict::Unsure, _) => {
             warn!(
                 detail = report.detail,

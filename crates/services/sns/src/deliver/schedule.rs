@@ -1,14 +1,14 @@
-//! Decides what is done with a message after an attempt: by the report, the attempts so far, and the effective policy.
+//! Decides the next action for a message after an attempt, from the report, the previous attempts and the effective
+//! policy.
 //!
-//! A message that the endpoint may have without having confirmed it is sent again, as delivery is at least once, but
-//! not at once. An HTTP endpoint can recognize a repeat by the message's id, and its policy can be set: for it only the
-//! policy counts. People and most functions can't: they get the message again only after as long as it was tried for,
-//! and a few times at most. Otherwise a mail server or a gateway that is slower than the broker's time-out would
-//! deliver it with every attempt.
+//! Delivery is at least once, so an in-doubt message is resent, but not immediately. An HTTP endpoint can detect
+//! duplicates by the message ID and has a configurable policy, so only that policy applies. People and most functions
+//! cannot detect duplicates. For them, the delay is at least the time since the first attempt, which allows only a few
+//! resends. Otherwise a mail server or gateway that is slower than the broker's timeout would deliver the message on
+//! every attempt.
 //!
-//! The policies, their phases and the growth of their delays are in [`crate::codec::RetryPolicy`]. AWS adds jitter
-//! that it does not describe; there is none here, since a subscription with a failing endpoint has hardly more than one
-//! message in flight.
+//! [`crate::codec::RetryPolicy`] defines the phases and delays. AWS adds unspecified jitter. None is needed here,
+//! because a subscription with a failing endpoint rarely has more than one message in flight.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ use levada_outbound::{Report, Verdict};
 use crate::codec::{RetryPolicy, SubscriptionProtocol};
 use crate::limits::{REPEAT_SPAN_MAX, REPEAT_WAIT_MIN, SOCKET_BUSY_DELAY};
 
-/// Why a message is given up.
+/// The reason for abandoning a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum GiveUp {
-    /// It was refused, and would be refused again.
+    /// The endpoint rejected the message permanently.
     Refused,
     /// The policy allows no further attempt.
     Exhausted,
@@ -36,37 +36,37 @@ impl GiveUp {
     }
 }
 
-/// What is done with a message after an attempt.
+/// The action for a message after an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// It is delivered.
+    /// Delete the delivered message.
     Done,
-    /// It is tried again after this time.
+    /// Retry after this delay.
     Later(Duration),
-    /// It becomes a dead letter, or is deleted.
+    /// Move the message to the dead-letter queue, or delete it.
     GiveUp(GiveUp),
 }
 
-/// The attempts at a message so far.
+/// The previous attempts to deliver a message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Behind {
     /// Number of attempts, the last one included.
     pub attempts: u32,
-    /// Time since the first attempt began.
+    /// Time since the first attempt started.
     pub since_first: Duration,
 }
 
-/// Decides when messages are tried again.
+/// Decides when messages are retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Schedule {
     /// The effective policy.
     pub retry: RetryPolicy,
-    /// Whether the receiver can recognize a message that it already has.
+    /// Whether the receiver can detect duplicate messages.
     pub knows_repeats: bool,
 }
 
 impl Schedule {
-    /// What to do after an attempt.
+    /// Returns the action after an attempt.
     pub(super) fn next(&self, behind: Behind, report: &Report) -> Next {
         let is_sent_twice = report.verdict == Verdict::Unsure && !self.knows_repeats;
         match report.verdict {
@@ -89,8 +89,8 @@ impl Schedule {
         })
     }
 
-    /// What to do after an attempt that was abandoned as this node stops. The next leader tries at once, unless the
-    /// endpoint may have the message.
+    /// Returns the action after an attempt that was aborted by shutdown. The next leader retries immediately, unless
+    /// the delivery is in doubt.
     pub(super) fn after_leaving(&self, may_be_taken: bool) -> Next {
         Next::Later(match (may_be_taken, self.knows_repeats) {
             (false, _) => Duration::ZERO,
@@ -108,8 +108,8 @@ pub(super) fn schedule(protocol: SubscriptionProtocol, retry: RetryPolicy) -> Sc
     }
 }
 
-/// The retry policy of protocols whose policy can't be set, which are all but `http` and `https`; for those this is
-/// AWS's default.
+/// Returns the fixed retry policy of a protocol. For `http` and `https`, whose policy is configurable, it is AWS's
+/// default.
 pub(super) fn fixed_policy(protocol: SubscriptionProtocol) -> RetryPolicy {
     match protocol {
         SubscriptionProtocol::Http | SubscriptionProtocol::Https => RetryPolicy::HTTP_DEFAULT,
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn verdicts_are_acted_upon() {
+    fn each_verdict_maps_to_its_action() {
         let schedule = http(RetryPolicy::HTTP_DEFAULT);
         let next = |attempts, report: Report| schedule.next(tried(attempts), &report);
         assert_eq!(next(1, Report::delivered(Some(200), "")), Next::Done);
@@ -173,7 +173,7 @@ mod tests {
         );
         let busy = Next::Later(SOCKET_BUSY_DELAY);
         assert_eq!(next(1, Report::not_tried("busy")), busy);
-        // A message that was not tried is not given up, however often it was claimed.
+        // A message that was not attempted is never abandoned, however often it was claimed.
         assert_eq!(next(1000, Report::not_tried("busy")), busy);
         let twenty = Next::Later(Duration::from_secs(20));
         for attempt in 1..=3 {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_that_asks_for_time_gets_it() {
+    fn retry_after_extends_the_delay() {
         let schedule = http(RetryPolicy::HTTP_DEFAULT);
         let asks = |secs| Report::retry(Some(429), "").with_wait(Some(Duration::from_secs(secs)));
         let later = |secs| Next::Later(Duration::from_secs(secs));
@@ -209,7 +209,7 @@ mod tests {
     /// Covers a server that accepts each message without confirming it in time, after a short and after a long
     /// time-out.
     #[test]
-    fn what_may_have_been_taken_comes_again_rarely() {
+    fn in_doubt_messages_are_resent_only_a_few_times() {
         for protocol in [
             SubscriptionProtocol::Email,
             SubscriptionProtocol::Sms,
@@ -234,7 +234,7 @@ mod tests {
                 assert!(waits.iter().all(|wait| *wait >= REPEAT_WAIT_MIN));
                 assert!(waits.is_sorted());
             }
-            // A message that was certainly not taken is not delayed.
+            // A message that was certainly not received gets no extra delay.
             let soon = schedule.next(tried(1), &Report::retry(None, ""));
             assert!(matches!(soon, Next::Later(wait) if wait < REPEAT_WAIT_MIN));
             assert_eq!(schedule.after_leaving(false), Next::Later(Duration::ZERO));
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn fixed_policies_are_the_documented_ones() {
+    fn fixed_policies_match_aws_documentation() {
         let attempts = |protocol| delays(&fixed_policy(protocol)).len() + 1;
         assert_eq!(attempts(SubscriptionProtocol::Http), 4);
         assert_eq!(attempts(SubscriptionProtocol::Lambda), 100_016);
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(*lambda.last().unwrap(), Duration::from_secs(20));
     }
 
-    /// The policy that applies to a subscription that sets this one; None if it is refused.
+    /// Returns the effective policy of a subscription with this delivery policy, or `None` if it is rejected.
     fn effective(text: &str) -> Option<RetryPolicy> {
         let stored = [("DeliveryPolicy".to_owned(), text.to_owned())];
         let stored = stored.iter().map(|(name, value)| (name, value));
@@ -268,10 +268,10 @@ mod tests {
     }
 
     proptest! {
-        /// The delays of an accepted policy add up to at most AWS's limit, and each phase has as many as the policy
-        /// says. A policy that is refused would exceed the limit.
+        /// The delays of an accepted policy sum to at most AWS's limit, and each phase has the configured number of
+        /// retries. A rejected policy would exceed the limit.
         #[test]
-        fn phases_have_their_counts_and_the_sum_its_bound(
+        fn phase_counts_match_policy_and_total_delay_is_bounded(
             min in 1u32..=60, more in 0u32..=300, no in 0u32..=20, least in 0u32..=20, grown in 0u32..=40,
             most in 0u32..=20, function in 0usize..4,
         ) {

@@ -29,7 +29,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// The settings of a subscription whose delivery queue has so many parts, which share its rate.
+    /// Computes a subscription's settings. Its rate limit is divided among the partitions of its delivery queue.
     pub(super) fn of(topic: &Topic, row: &Subscription, parts: usize) -> Self {
         let of_topic = topic.row.attributes.get(POLICY);
         Self::by(
@@ -77,7 +77,7 @@ impl Settings {
     }
 }
 
-/// Only the delivery policy, as other attributes take long to parse.
+/// Returns an attribute map with only the delivery policy, because other attributes are slow to parse.
 fn only(policy: Option<&str>) -> BTreeMap<String, String> {
     let policy = policy.map(|text| (POLICY.to_owned(), text.to_owned()));
     policy.into_iter().collect()
@@ -90,7 +90,7 @@ mod tests {
     const OF_TOPIC: &str = r#"{"http":{"defaultHealthyRetryPolicy":{"numRetries":7},"defaultThrottlePolicy":{"maxReceivesPerSecond":10},"defaultRequestPolicy":{"headerContentType":"application/json"}}}"#;
 
     #[test]
-    fn a_subscriptions_policy_goes_before_its_topics() {
+    fn subscription_policy_overrides_topic_policy() {
         let own =
             r#"{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":1,"numRetries":2}}"#;
         let own = Settings::by("http", Some(own), Some(OF_TOPIC), 3);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn other_protocols_have_fixed_policies() {
+    fn non_http_protocols_have_fixed_policies() {
         let settings = Settings::by("lambda", None, Some(OF_TOPIC), 1);
         assert_eq!(settings.retry, RetryPolicy::AWS_MANAGED);
         assert_eq!(settings.receives_per_second, None);

@@ -1,4 +1,4 @@
-//! This node's key, by which it signs notifications.
+//! This node's key for signing notifications.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const DIRECTORY: &str = "sns";
 pub struct NodeSigner(Arc<Signer>);
 
 impl NodeSigner {
-    /// Reads the node's key, or creates one, which takes up to some seconds.
+    /// Reads the node's key, or generates one, which can take a few seconds.
     #[boxed]
     pub async fn open(data_dir: &Path, now: SystemTime) -> Result<Self, SigningError> {
         let directory = data_dir.join(DIRECTORY);

@@ -8,7 +8,7 @@ use levada_outbound::{Report, Verdict};
 
 use crate::deliver::schedule::Next;
 
-/// Counts deliveries. The caller decides which workers share one.
+/// Delivery counters, which several workers can share.
 #[derive(Debug, Default)]
 pub(super) struct Status {
     delivered: AtomicU64,
@@ -26,9 +26,9 @@ pub(super) struct Status {
 pub(super) struct LastError {
     /// When it failed.
     pub at: SystemTime,
-    /// The status code of the answer, if there was one.
+    /// The status code of the response, if there was one.
     pub status: Option<u16>,
-    /// The text of the answer, or why there was none.
+    /// The response text, or the error.
     pub detail: String,
 }
 
@@ -37,24 +37,24 @@ pub(super) struct LastError {
 pub(super) struct StatusSnapshot {
     /// Messages delivered.
     pub delivered: u64,
-    /// Attempts that failed, the last ones included.
+    /// Failed attempts, including final ones.
     pub failed: u64,
-    /// Attempts that were put off because no socket was free.
+    /// Attempts that were postponed because no socket was free.
     pub not_tried: u64,
-    /// Messages given up.
+    /// Messages whose delivery was abandoned.
     pub given_up: u64,
     /// Sum of the times from publishing to delivery, over all delivered messages, in milliseconds.
     pub dwell_ms_sum: u64,
     /// The longest such time, in milliseconds.
     pub dwell_ms_max: u64,
-    /// Attempts under way.
+    /// Attempts in flight.
     pub in_flight: u64,
     /// The last attempt that failed.
     pub last_error: Option<LastError>,
 }
 
 impl Status {
-    /// The current counters. They may be of slightly different moments.
+    /// Returns the current counters. They are not read atomically.
     pub(super) fn snapshot(&self) -> StatusSnapshot {
         let get = |number: &AtomicU64| number.load(Ordering::Relaxed);
         StatusSnapshot {

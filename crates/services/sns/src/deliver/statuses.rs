@@ -1,4 +1,4 @@
-//! Delivery counters of this node, by protocol: by subscription there might be a million of them.
+//! This node's delivery metrics. They are per protocol, because there can be a million subscriptions.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ impl Default for Statuses {
 }
 
 impl Statuses {
-    /// The counters of a protocol. For one that this version does not know, counters that are never shown.
+    /// Returns the counters of a protocol. An unknown protocol gets counters that are never reported.
     pub(super) fn of(&self, protocol: &str) -> Arc<Status> {
         let mut all = self.0.iter();
         let found = all.find(|(known, _)| known.as_str() == protocol);

@@ -1,6 +1,6 @@
-//! `maxReceivesPerSecond`: how many messages may be sent to a subscription now.
+//! The rate limiter for a subscription's `maxReceivesPerSecond`.
 //!
-//! A token bucket that holds the tokens of a tenth of a second. Tokens that were taken and not used are put back.
+//! It is a token bucket whose capacity is a tenth of a second's tokens. Unused tokens are returned.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -76,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn so_many_a_second_are_sent() {
+    fn throughput_matches_the_rate_limit() {
         assert!((10..=11).contains(&sent_in(10, 1, 10)));
         assert!((95..=101).contains(&sent_in(10, 10, 10)));
         assert!((9_000..=10_100).contains(&sent_in(10, 1_000, 10)));
     }
 
     #[test]
-    fn without_a_rate_all_may_go_and_what_is_put_back_counts() {
+    fn no_rate_is_unlimited_and_returned_tokens_are_reused() {
         let now = Instant::now();
         assert_eq!(Throttle::new(None, now).take(7, now), 7);
         let mut throttle = Throttle::new(NonZeroU32::new(1), now);

@@ -9,9 +9,9 @@ use super::limits::{CONTENDED_LINGER, LINGER};
 /// Signals from the worker pool to one worker.
 #[derive(Clone)]
 pub(super) struct Wakeup {
-    /// Notified when the worker's part has messages.
+    /// Notified when the worker's queue partition has messages.
     pub(super) messages: Arc<Notify>,
-    /// True while parts wait for a worker.
+    /// True while queue partitions wait for a worker.
     pub(super) is_contended: watch::Receiver<bool>,
 }
 
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_idle_worker_exits_early_only_under_contention() {
+    async fn idle_worker_exits_early_only_under_contention() {
         for (value, expected) in [(false, LINGER), (true, CONTENDED_LINGER)] {
             let (_pool, is_contended) = watch::channel(value);
             let wakeup = Wakeup {

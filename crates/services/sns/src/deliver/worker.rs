@@ -1,8 +1,8 @@
 //! A worker, which takes a subscription's messages out of its delivery queue and sends them to its endpoint.
 //!
-//! There is one for each subscription and part of its queue that this node leads. Waiting messages stay in the queue: a
-//! worker holds only what it has claimed, which is little, and next to nothing while the endpoint is failing. So a dead
-//! endpoint with a million waiting messages costs as much as one with ten: one attempt a second and one socket.
+//! There is one worker for each subscription and queue partition that this node leads. The backlog stays in the queue:
+//! a worker claims only a few messages, and almost none while the endpoint is failing. A dead endpoint therefore costs
+//! one attempt per second and one socket, regardless of its backlog.
 
 mod pace;
 
@@ -53,10 +53,10 @@ pub(super) struct Claimed<C, M> {
 /// The claimed messages, or why none can be claimed.
 pub(super) type ClaimResult<C, M> = Result<Vec<Claimed<C, M>>, InboxError>;
 
-/// A subscription's delivery queue, or a part of it.
+/// A subscription's delivery queue, or one partition of it.
 ///
-/// A claim hides a message for [`CLAIM_TIME_MIN`] or longer, and is renewed for the same time while the message is in
-/// flight. When it ends by itself the message can be claimed again, with the next attempt number.
+/// A claim hides a message for at least [`CLAIM_TIME_MIN`], and is renewed while the message is in flight. When a claim
+/// expires, the message can be claimed again with the next attempt number.
 ///
 /// [`CLAIM_TIME_MIN`]: crate::limits::CLAIM_TIME_MIN
 pub(super) trait Inbox: Send + Sync + 'static {
@@ -65,8 +65,8 @@ pub(super) trait Inbox: Send + Sync + 'static {
     /// The message that is delivered.
     type Message: Send + Sync + 'static;
 
-    /// Claims up to `max` messages. Waits until there is one, or returns none after some seconds. It is dropped when
-    /// the worker stops, and then releases the messages that it has claimed.
+    /// Claims up to `max` messages. Waits for a message, or returns none after a few seconds. The future is dropped
+    /// when the worker stops, and then releases its claims.
     fn claim(
         &self,
         max: usize,
@@ -85,7 +85,7 @@ pub(super) trait Inbox: Send + Sync + 'static {
         report: &Report,
     ) -> impl Future<Output = Result<(), InboxError>> + Send;
 
-    /// Changes the visibility of a message that is to be tried again after `delay`.
+    /// Hides a message until it is retried after `delay`.
     fn later(
         &self,
         claim: &Self::Claim,
@@ -93,7 +93,7 @@ pub(super) trait Inbox: Send + Sync + 'static {
         report: &Report,
     ) -> impl Future<Output = Result<(), InboxError>> + Send;
 
-    /// Gives a message up: moves it to the subscription's dead letters, or deletes it.
+    /// Abandons a delivery: moves the message to the subscription's dead-letter queue, or deletes it.
     fn give_up(
         &self,
         claim: &Self::Claim,
@@ -118,9 +118,9 @@ pub(super) trait Transport: Send + Sync + 'static {
 /// The settings of one subscription. When they change, the worker is stopped and a new one started.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WorkerSettings {
-    /// Decides when messages are tried again.
+    /// Decides when messages are retried.
     pub schedule: Schedule,
-    /// `maxReceivesPerSecond`, already divided by the number of the queue's parts.
+    /// `maxReceivesPerSecond`, divided by the number of the queue's partitions.
     pub receives_per_second: Option<NonZeroU32>,
     /// Limit of attempts in flight; at most [`IN_FLIGHT_MAX`].
     pub in_flight_max: usize,
@@ -152,9 +152,9 @@ impl ConfigSource for UntilCancelled {
     }
 }
 
-/// Delivers until `stop` is cancelled. Then it claims nothing more, and attempts in flight get [`SHUTDOWN_GRACE`] to
-/// finish. Unfinished messages are put back for the next leader, for which there is the same time again. A message that
-/// can't be put back stays hidden until its claim ends.
+/// Delivers until `stop` is cancelled. It then stops claiming, and gives attempts in flight [`SHUTDOWN_GRACE`] to
+/// finish, and the same time again to release unfinished messages for the next leader. A message that cannot be
+/// released stays hidden until its claim expires.
 pub(super) async fn run<I, C>(
     inbox: Arc<I>,
     transport: Arc<C>,
@@ -269,7 +269,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
     }
 
     fn note(&mut self, ended: Result<Ended, JoinError>) {
-        // An attempt that panicked has reported nothing; its claim ends by itself.
+        // An attempt that panicked has recorded no outcome, so its claim will expire.
         let ended = ended.unwrap_or_else(|error| {
             warn!(%error, "a delivery task panicked or was cancelled; the message will be retried");
             Ended {
@@ -279,7 +279,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
         });
         let now = Instant::now();
         self.pace.note(ended.verdict, now);
-        // The endpoint's request to wait holds for all messages.
+        // The endpoint's `Retry-After` applies to all messages.
         if let Some(wait) = ended.wait {
             self.pace.pause(now + wait);
         }
@@ -290,7 +290,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             return;
         }
         self.abandon.cancel();
-        // The same time again, to put the messages back.
+        // A second grace period, to release the messages.
         if !self.all_ended().await {
             self.attempts.shutdown().await;
         }
@@ -302,7 +302,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
     }
 }
 
-/// What an attempt has shown of its endpoint.
+/// The result of an attempt, as input to flow control.
 struct Ended {
     verdict: Verdict,
     wait: Option<Duration>,
@@ -367,8 +367,7 @@ where
         }
     }
 
-    /// Renews the claim for as long as the attempt takes. If the claim ended meanwhile, another worker would send the
-    /// message, too.
+    /// Renews the claim while the attempt runs. If it expired, another worker would also send the message.
     async fn keep_claim(&self) -> Infallible {
         loop {
             tokio::time::sleep(CLAIM_RENEWED_EVERY).await;
@@ -378,8 +377,8 @@ where
         }
     }
 
-    /// Reports the outcome to the inbox. If that fails, the claim ends by itself and the message is tried again,
-    /// delivered or not.
+    /// Reports the outcome to the inbox. If that fails, the claim expires and the message is retried, even if it was
+    /// delivered.
     async fn settle(&self, next: Next, report: &Report) {
         let claim = &self.claimed.claim;
         let mut pause = INBOX_PAUSE / 10;

@@ -1,7 +1,7 @@
-//! Runs a worker for each part of a delivery queue that this node leads and in which messages wait.
+//! Runs a worker for each non-empty partition of a delivery queue that this node leads.
 //!
-//! When a worker has ended its part is checked again, so that messages that came meanwhile are not forgotten. Beyond
-//! [`WORKERS_MAX`] parts wait, idle workers exit early, and the workers that have run longest are stopped to make room.
+//! When a worker exits, its queue partition is checked again for messages that arrived meanwhile. Beyond
+//! [`WORKERS_MAX`], queue partitions wait, idle workers exit early, and the longest-running workers are preempted.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use super::limits::{TURN, TURN_CHECK_EVERY, WORKERS_MAX};
 use super::statuses::Statuses;
 use super::wakeup::Wakeup;
 
-/// A part of a queue.
+/// Identifies a queue partition.
 type Key = (QueueId, PartitionId);
 
 /// Runs workers until `stop` is cancelled, and returns when all have ended.
@@ -45,7 +45,7 @@ pub(super) async fn run(
         is_waiting: BTreeSet::new(),
         is_contended: watch::Sender::new(false),
     };
-    // This future is never dropped before it is ready, or the parts that it has taken off the list would be lost.
+    // This future must not be dropped before it is ready, or the queue partitions that it has dequeued would be lost.
     let mut ready = Box::pin(broker.next_deliveries());
     loop {
         tokio::select! {
@@ -63,7 +63,7 @@ pub(super) async fn run(
         workers.start_waiting();
         waiting.store(workers.waiting.len(), Ordering::Relaxed);
     }
-    // They stop by themselves, as their tokens are children of `stop`.
+    // The workers stop on their own, because their tokens are children of `stop`.
     while workers.running.exited().await.is_some() {}
 }
 
@@ -79,14 +79,14 @@ struct Workers {
     statuses: Arc<Statuses>,
     stop: CancellationToken,
     running: Supervisor<Key, Running>,
-    /// Parts that wait for a worker, each once.
+    /// The queue partitions that wait for a worker, without duplicates.
     waiting: VecDeque<Key>,
     is_waiting: BTreeSet<Key>,
     is_contended: watch::Sender<bool>,
 }
 
 impl Workers {
-    /// Messages wait in a part.
+    /// Handles new messages in a queue partition.
     fn woken(&mut self, key: Key) {
         if let Some(running) = self.running.get(&key) {
             running.wake.notify_one();
@@ -106,7 +106,7 @@ impl Workers {
             && let Some(key) = self.waiting.pop_front()
         {
             self.is_waiting.remove(&key);
-            // Skips a part that is gone or has another leader by now.
+            // Skips a queue that was deleted, or a partition whose leader has changed.
             let queue = self.host.broker().queue(key.0);
             if let Some(queue) = queue.filter(|_| self.host.broker().leads_part(key.1)) {
                 self.start(key, queue);
@@ -142,7 +142,7 @@ impl Workers {
         );
     }
 
-    /// Stops as many workers as there are waiting parts, of those whose turn is over, the longest running first.
+    /// Stops one worker per waiting queue partition, longest-running first, among those whose time slice has expired.
     fn take_turns(&mut self) {
         let now = Instant::now();
         let mut over: Vec<&Running> = self.running.handles().collect();

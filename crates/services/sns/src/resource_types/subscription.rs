@@ -11,7 +11,7 @@ use crate::codec::{API, TopicArn};
 use crate::subscription_arn;
 
 const SCOPE: &str = "FilterPolicyScope";
-/// The values of attributes that are removed from a template.
+/// The values to restore when attributes are removed from a template.
 const DEFAULTS: &[(&str, &str)] = &[
     (SCOPE, "MessageAttributes"),
     ("RawMessageDelivery", "false"),

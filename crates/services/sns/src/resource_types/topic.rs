@@ -13,7 +13,7 @@ use crate::codec::API;
 
 /// Leaves space for `.fifo` in 256 characters.
 const GENERATED_NAME_LEN_MAX: usize = 251;
-/// The values of attributes that are removed from a template.
+/// The values to restore when attributes are removed from a template.
 const DEFAULTS: &[(&str, &str)] = &[
     ("ContentBasedDeduplication", "false"),
     ("FifoThroughputScope", "Topic"),

@@ -1,4 +1,4 @@
-//! Reads and writes the signing key's files. A file is written in full or not at all.
+//! Reads the signing key's files, and writes them atomically.
 
 use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// Limit of bytes in a file. A key has 1.7 KiB and a generated certificate 1 KiB; an operator's own file may hold a
-/// chain.
+/// Maximum file size. A key has 1.7 KiB and a generated certificate 1 KiB; an operator's file may contain a chain.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// A file that cannot be read or written.
@@ -17,11 +16,11 @@ const FILE_BYTES_MAX: u64 = 64 * 1024;
 pub struct FileError {
     /// The file.
     path: PathBuf,
-    /// What the system said.
+    /// The I/O error.
     error: io::Error,
 }
 
-/// The text of a file, if there is one.
+/// Reads a file, or returns `None` if it does not exist.
 pub(super) fn read(path: &Path) -> Result<Option<String>, FileError> {
     let read = || {
         let file = match std::fs::File::open(path) {
@@ -39,8 +38,8 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, FileError> {
     })
 }
 
-/// Creates a file unless it exists, and returns its content, which is another process's if that was faster. A crash
-/// leaves the whole file or none.
+/// Atomically creates a file unless it exists, and returns its content, which a concurrent process may have written
+/// first.
 pub(super) fn make(path: &Path, text: &str, mode: u32) -> Result<String, FileError> {
     let failed = |error| FileError {
         path: path.to_owned(),
@@ -59,7 +58,7 @@ pub(super) fn make(path: &Path, text: &str, mode: u32) -> Result<String, FileErr
             .open(&temporary)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
-        // The link fails if the file exists, so that the first one stays.
+        // The link fails if the file exists, so the first writer wins.
         match std::fs::hard_link(&temporary, path) {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
             _ => {}

@@ -1,10 +1,10 @@
-//! A node's signing key and certificate, by which subscribers verify that a message is from this cluster.
+//! A node's signing key and certificate, with which subscribers verify that a message is from this cluster.
 //!
-//! The key is RSA, since SNS's signatures are and validators know no others. The files are created when they are first
-//! needed and stay the same after a restart, as validators cache certificates. Each node has its own key: what it signs
-//! names the URL of its own certificate, so any node must be able to serve all certificates.
+//! The key is RSA, the only type that SNS validators support. The files are created on first use and persist across
+//! restarts, because validators cache certificates. Each node has its own key, and its messages contain the URL of its
+//! certificate, so every node must be able to serve all certificates.
 //!
-//! ring makes the SHA-256 signatures. It makes none with SHA-1: those are made by [`sha1`].
+//! ring computes the SHA-256 signatures. It cannot sign with SHA-1, which [`sha1`] implements.
 
 mod files;
 mod sha1;
@@ -30,27 +30,27 @@ use crate::limits::{CERTIFICATE_BEGUN_BEFORE, CERTIFICATE_GOOD_FOR, SIGNING_KEY_
 const KEY_FILE: &str = "sns-signing-key.pem";
 /// The certificate's file.
 const CERTIFICATE_FILE: &str = "sns-signing-certificate.pem";
-/// The certificate's common name. It is no name of AWS's.
+/// The certificate's common name, which does not impersonate AWS.
 const COMMON_NAME: &str = "levada";
 
-/// Why there is no signing key.
+/// A failure to load or create the signing key.
 #[derive(Debug, Error)]
 pub enum SigningError {
     /// A file cannot be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// A key cannot be made.
+    /// Key generation failed.
     #[error("failed to generate the SNS signing key: {0}")]
     Unmade(String),
-    /// The key's file holds something else.
+    /// The key file does not contain a valid key.
     #[error(
         "{0} is not an RSA key in PKCS#8 format; delete it and its certificate, then restart to generate new ones"
     )]
     NotAKey(String),
-    /// The certificate's file holds something else.
+    /// The certificate file does not contain a certificate.
     #[error("{0} is not a certificate; delete it, then restart to generate a new one")]
     NotACertificate(String),
-    /// The certificate cannot be made.
+    /// Certificate generation failed.
     #[error("failed to generate the SNS signing certificate: {0}")]
     Uncertified(#[from] rcgen::Error),
 }
@@ -89,8 +89,8 @@ impl std::fmt::Debug for Signer {
 }
 
 impl Signer {
-    /// Reads the key and the certificate in a directory. Missing ones are created, which takes up to some seconds of
-    /// CPU time: call it on a blocking thread.
+    /// Reads the key and the certificate from a directory. Creating missing ones can take a few seconds of CPU time, so
+    /// call this on a blocking thread.
     pub(crate) fn open(directory: &Path, now: SystemTime) -> Result<Self, SigningError> {
         let key_path = directory.join(KEY_FILE);
         let key_pem = match files::read(&key_path)? {
@@ -148,8 +148,8 @@ impl Signer {
         &self.id
     }
 
-    /// The file's name in the certificate's URL. It begins and ends as AWS's, since validators require `.pem`; the id
-    /// in it tells any node which certificate to serve.
+    /// The file name in the certificate's URL. It has AWS's prefix and extension, because validators require `.pem`.
+    /// Its ID lets any node find the certificate.
     pub(crate) fn certificate_name(&self) -> String {
         format!("SimpleNotificationService-{}.pem", self.id)
     }
@@ -171,7 +171,7 @@ fn new_key() -> Result<String, SigningError> {
 fn new_certificate(key_pem: &str, now: SystemTime) -> Result<String, rcgen::Error> {
     let key = rcgen::KeyPair::from_pkcs8_pem_and_sign_algo(key_pem, &rcgen::PKCS_RSA_SHA256)?;
     let mut params = rcgen::CertificateParams::new(Vec::new())?;
-    // The library has date types of its own: the current time is computed from its epoch.
+    // rcgen has its own date types, so the current time is computed from the epoch.
     let since = now.duration_since(SystemTime::UNIX_EPOCH);
     let now = rcgen::date_time_ymd(1970, 1, 1) + since.unwrap_or_default();
     params.not_before = now - CERTIFICATE_BEGUN_BEFORE;

@@ -11,9 +11,9 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use rsa::PrivateKey;
 use rsa::traits::{PrivateKeyParts as _, PublicKeyParts as _};
 
-/// Bytes of a prime of a key of 2,048 bits.
+/// The size of a prime of a 2,048-bit key.
 const PRIME_BYTES: usize = U1024::BYTES;
-/// Bytes of a signature by such a key.
+/// The size of a signature from a 2,048-bit key.
 const SIGNATURE_BYTES: usize = U2048::BYTES;
 /// The only public exponent that [`CrtKey`] supports.
 const PUBLIC_EXPONENT: U1024 = U1024::from_u32(65_537);
@@ -27,9 +27,9 @@ type WideResidue = FixedMontyForm<{ U2048::LIMBS }>;
 
 /// A private key.
 pub(super) enum Sha1Key {
-    /// Of 2,048 bits, with two primes and the public exponent 65,537.
+    /// A 2,048-bit key with two primes and the public exponent 65,537.
     Usual(Box<CrtKey>),
-    /// Any other.
+    /// Any other key.
     Other(Box<PrivateKey>),
 }
 
@@ -54,17 +54,17 @@ impl Sha1Key {
     }
 }
 
-/// A key by its primes: two powers of half the length take a quarter of the time of one (RFC 8017, section 5.1.2).
+/// A key in CRT form. Two half-size exponentiations take a quarter of the time of a full one (RFC 8017, section 5.1.2).
 pub(super) struct CrtKey {
     p: Prime,
     q: Prime,
     /// The inverse of `q` modulo `p`.
     q_inverse: Residue,
-    /// Of the public key.
+    /// The public modulus.
     modulus: FixedMontyParams<{ U2048::LIMBS }>,
 }
 
-/// A prime and its part of the private exponent.
+/// A prime and its CRT exponent.
 struct Prime {
     params: FixedMontyParams<{ U1024::LIMBS }>,
     /// The CRT exponent minus one; see [`CrtKey::sign`].
@@ -94,7 +94,7 @@ impl Prime {
     }
 }
 
-/// A number of at most 1,024 bits from its bytes, the highest first.
+/// Parses a big-endian number of at most 1,024 bits.
 fn number(bytes: &[u8]) -> Option<U1024> {
     let significant = bytes.iter().position(|byte| *byte != 0)?;
     let digits = bytes.get(significant..)?;
@@ -161,7 +161,7 @@ fn pow_65536(base: &WideResidue) -> WideResidue {
     (0..16).fold(*base, |power, _| power.square())
 }
 
-/// What is signed: the digest of a text, padded to the key's length (RFC 8017, section 9.2).
+/// Returns the digest of a text, padded to the key's length (RFC 8017, section 9.2).
 fn padded(text: &[u8]) -> [u8; SIGNATURE_BYTES] {
     let digest = digest(&SHA1_FOR_LEGACY_USE_ONLY, text);
     let end = [&[0], &DIGEST_INFO[..], digest.as_ref()].concat();

@@ -1,5 +1,5 @@
-//! Tests keys, certificates and signatures. Each signature is verified with the certificate by another implementation
-//! than the one that made it.
+//! Tests keys, certificates and signatures. Each signature is verified against the certificate by an independent
+//! implementation.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
@@ -28,7 +28,7 @@ fn public_key(pem: &str) -> Vec<u8> {
 }
 
 #[test]
-fn files_are_made_once_and_the_key_is_private() {
+fn files_are_created_once_and_key_is_private() {
     let directory = tempfile::tempdir().unwrap();
     let within = directory.path().join("new");
     let first = Signer::open(&within, SystemTime::now()).unwrap();
@@ -49,7 +49,7 @@ fn files_are_made_once_and_the_key_is_private() {
         first.sign(TEXT, SignatureVersion::V2)
     );
 
-    // A missing certificate is made again, for the same key.
+    // A missing certificate is recreated for the same key.
     std::fs::remove_file(within.join(CERTIFICATE_FILE)).unwrap();
     let renewed = Signer::open(&within, SystemTime::now()).unwrap();
     assert_eq!(
@@ -73,7 +73,7 @@ fn files_are_made_once_and_the_key_is_private() {
     openssl_agrees(&first);
 }
 
-/// Called by the test above, as making a key takes some seconds in a debug build.
+/// Called by the test above, because key generation takes seconds in a debug build.
 fn signatures_fit_the_certificate(signer: &Signer) {
     let key = public_key(signer.certificate_pem());
     for (version, algorithm) in [
@@ -134,9 +134,9 @@ fn openssl_agrees(signer: &Signer) {
     assert!(told.contains("2048 bit"), "{told}");
 }
 
-/// Signatures with SHA-1 are made by two implementations, depending on the key's length.
+/// The key length selects one of two SHA-1 implementations.
 #[test]
-fn both_implementations_make_the_same_signature() {
+fn both_sha1_implementations_produce_the_same_signature() {
     let key = PrivateKey::new(&mut rand::rng(), SIGNING_KEY_BITS).unwrap();
     let usual = Sha1Key::new(key.clone());
     assert!(matches!(usual, Sha1Key::Usual(_)));

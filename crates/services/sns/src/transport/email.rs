@@ -1,4 +1,4 @@
-//! Sends mails: requests to confirm, messages as text, and messages as the JSON that other protocols get.
+//! Sends emails: subscription confirmations, plain text notifications and JSON envelopes.
 
 mod dialogue;
 mod mime;
@@ -36,19 +36,19 @@ pub enum MailSecurity {
 /// The mail server and the sender.
 #[derive(Clone)]
 pub struct MailSettings {
-    /// Its name or address.
+    /// The server's host name or address.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
     /// How connections are secured.
     pub security: MailSecurity,
-    /// User name and password, if it requires them.
+    /// The user name and password, if the server requires them.
     pub credentials: Option<(String, String)>,
     /// The sender's address.
     pub from: String,
-    /// The root certificates by which the server is trusted.
+    /// The root certificates for verifying the server.
     pub roots: Roots,
-    /// Time-out of each step, if it is shorter than RFC 5321's.
+    /// The timeout of each step, if it is shorter than RFC 5321's.
     pub attempt_time: Option<Duration>,
 }
 
@@ -60,7 +60,7 @@ pub enum MailSettingsError {
     From {
         /// The setting.
         from: String,
-        /// What is wrong.
+        /// The cause.
         error: AddressError,
     },
     /// The server's name or a certificate cannot be used.
@@ -79,13 +79,13 @@ pub struct Mail {
     pub subject: String,
     /// The text.
     pub text: String,
-    /// The local part of its `Message-ID`: the same in every attempt, so that a mailbox can recognize a repeat.
-    /// Letters, digits, `-` and `.`. Random if it is None.
+    /// The local part of the `Message-ID`, which is the same in every attempt so that a mailbox can detect duplicates.
+    /// It may contain only alphanumeric characters, `-` and `.`. `None` generates a random ID.
     pub id: Option<String>,
 }
 
 impl Mail {
-    /// A request to confirm a subscription.
+    /// Builds a subscription confirmation.
     pub fn confirmation(
         to: &str,
         from_name: Option<&str>,
@@ -103,7 +103,7 @@ impl Mail {
         }
     }
 
-    /// A message, followed by the link to unsubscribe.
+    /// Builds a notification, followed by the unsubscribe link.
     pub fn notification(
         to: &str,
         from_name: Option<&str>,
@@ -122,7 +122,7 @@ impl Mail {
         }
     }
 
-    /// Only the document of a message, as programs read it.
+    /// Builds an email that contains only the JSON envelope.
     pub fn json(to: &str, from_name: Option<&str>, subject: Option<&str>, document: &str) -> Self {
         Self {
             to: to.to_owned(),
@@ -161,7 +161,8 @@ impl std::fmt::Debug for Mailer {
 }
 
 impl Mailer {
-    /// Reads the platform's root certificates, which blocks: not for a thread that serves requests.
+    /// Creates a mailer. This blocks while it reads the system's root certificates, so do not call it on a runtime
+    /// thread.
     pub fn new(settings: &MailSettings, sockets: Sockets) -> Result<Self, MailSettingsError> {
         let from: Address = settings
             .from
@@ -191,7 +192,7 @@ impl Mailer {
         })
     }
 
-    /// Sends one mail, over a connection of its own.
+    /// Sends one email over a new connection.
     #[boxed]
     pub async fn send(&self, mail: &Mail, standing: Standing, now: SystemTime) -> Report {
         let to: Address = match mail.to.parse() {

@@ -28,7 +28,7 @@ pub(crate) struct FunctionEvent<'a> {
 }
 
 impl FunctionEvent<'_> {
-    /// The event as JSON. Two of its keys end in `Url`, not in `URL` as in a notification, as AWS has them.
+    /// Encodes the event as JSON. As on AWS, two keys end in `Url`, whereas a notification uses `URL`.
     pub(crate) fn payload(&self) -> Vec<u8> {
         let attributes: Map<String, Value> = self
             .attributes
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_event_has_the_names_that_functions_know() {
+    fn event_has_aws_field_names() {
         let mut attributes = MessageAttributeMap::new();
         attributes.insert("a".to_owned(), MessageAttributeValue::string("x"));
         attributes.insert(

@@ -10,16 +10,16 @@ use crate::transport::http::Post;
 use crate::transport::push::{Push, PushMessage};
 use crate::transport::sms::{SmsGateway, TextMessage};
 
-/// A message in the form of its protocol.
+/// A message in the format of its protocol.
 #[derive(Clone, Debug)]
 pub(crate) enum Outbound {
     /// A request to an HTTP endpoint.
     Http(Post),
     /// A mail.
     Mail(Mail),
-    /// A text message to a phone.
+    /// An SMS message.
     Sms(TextMessage),
-    /// A push message to an app on a phone.
+    /// A mobile push notification.
     Push(PushMessage),
     /// An invocation of a function.
     Lambda(Invocation),
@@ -30,8 +30,8 @@ pub(crate) enum Outbound {
     },
 }
 
-/// All senders. Messages of a protocol that is not configured are given up with that reason: nothing would change
-/// without a restart.
+/// The senders of all protocols. A message for an unconfigured protocol fails permanently, because the configuration
+/// changes only with a restart.
 #[derive(Clone, Debug)]
 pub struct Senders {
     /// The HTTP client and the endpoint of external functions.
@@ -53,7 +53,7 @@ impl Senders {
     }
 
     async fn attempt(&self, message: &Outbound, standing: Standing) -> Report {
-        // Mails have time-outs of their own, which are longer.
+        // Email has its own, longer timeouts.
         if let (Outbound::Mail(mail), Some(mailer)) = (message, &self.mailer) {
             return mailer
                 .send(mail, standing, self.transports.client.now())
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn functions_are_invoked_without_waiting_for_them() {
+    async fn functions_are_invoked_asynchronously() {
         let server = StandIn::plain(|seen| match seen.uri.contains("/f/") {
             true => Reply::status(202),
             false => Reply::status(404),
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_function_that_is_being_changed_is_invoked_again() {
+    async fn function_update_conflict_is_retried() {
         let server = StandIn::plain(|_| {
             Reply::text(409, "{\"Type\":\"User\",\"Message\":\"The operation cannot be performed at this time.\"}")
         })
@@ -164,9 +164,9 @@ mod tests {
         assert_eq!((report.verdict, report.status), (Verdict::Retry, Some(409)));
     }
 
-    /// A runtime that answers only when the function has finished, which is after the time-out.
+    /// Simulates a runtime that responds only when the function has finished, which is after the timeout.
     #[tokio::test]
-    async fn what_was_sent_and_not_answered_may_have_been_taken() {
+    async fn invocation_without_response_is_in_doubt() {
         let server = StandIn::plain(|_| Reply::Hang).await;
         let senders = with_client(hasty_client(), Some(&server.url("/")));
         let report = senders.deliver(&invocation(), Standing::Healthy).await;
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_configured_says_so_for_good() {
+    async fn unconfigured_transport_fails_permanently() {
         let senders = senders(None);
         let text = TextMessage {
             to: "+1".to_owned(),

@@ -1,7 +1,7 @@
 //! Sends text messages through the operator's gateway, by an HTTP request from a template.
 //!
 //! The template's placeholders are `{to}`, `{message}` and `{sender}`. Their values are escaped in the URL and in a
-//! form; in JSON they can stand in any text. The caller must check who has opted out.
+//! form; in JSON, they can appear in any string. The caller must check opt-outs.
 
 use bytes::Bytes;
 use form_urlencoded::Serializer;
@@ -40,8 +40,8 @@ pub struct SmsSettings {
     pub headers: Vec<(String, String)>,
     /// The body's template.
     pub body: SmsBody,
-    /// A regular expression that matches the answer if the message was accepted. Without it every 2xx counts as
-    /// accepted, but some gateways refuse messages with a 2xx.
+    /// A regular expression that matches the response if the message was accepted. Without it, every 2xx counts as
+    /// success, but some gateways reject messages with a 2xx.
     pub success: Option<String>,
 }
 
@@ -70,7 +70,7 @@ pub enum SmsSettingsError {
 /// A text message to one phone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextMessage {
-    /// The number, as E.164 has it.
+    /// The phone number, in E.164 format.
     pub to: String,
     /// The text.
     pub message: String,
@@ -98,7 +98,7 @@ pub struct Segments {
 
 /// The alphabet of GSM 03.38 without its control characters other than line breaks.
 const GSM: &str = "@£$¥èéùìòÇ\nØø\rÅåΔ_ΦΓΛΩΠΨΣΘΞÆæßÉ !\"#¤%&'()*+,-./0123456789:;<=>?¡ABCDEFGHIJKLMNOPQRSTUVWXYZÄÖÑÜ§¿abcdefghijklmnopqrstuvwxyzäöñüà";
-/// Characters that take two places.
+/// Characters that take two septets.
 const GSM_EXTENDED: &str = "^{}\\[~]|€\u{c}";
 const GSM_SINGLE_LEN: usize = 160;
 const GSM_SEGMENT_LEN: usize = 153;
@@ -240,8 +240,8 @@ impl SmsGateway {
             .map_or_else(Report::from, |answer| self.report(&answer))
     }
 
-    /// Judges an answer. A message that was refused with a 2xx is tried again: gateways have no common way to say
-    /// whether the reason is temporary, and another attempt costs little.
+    /// Classifies a response. A message that was rejected with a 2xx is retried, because gateways have no standard way
+    /// to report a transient error, and a retry is cheap.
     fn report(&self, answer: &Answer) -> Report {
         let report = answer.report();
         let is_taken = |success: &Regex| success.is_match(&answer.text());

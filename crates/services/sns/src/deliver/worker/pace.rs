@@ -1,4 +1,4 @@
-//! Limits the messages in flight to an endpoint by how well it answers.
+//! Adapts the number of messages in flight to the endpoint's health.
 
 use levada_worker::RetryPolicy;
 use tokio::time::Instant;
@@ -9,8 +9,8 @@ use crate::limits::{
 use levada_outbound::Standing;
 use levada_outbound::Verdict;
 
-/// The limit is halved with each failure, and grows by one with each answer. An endpoint that fails several times in a
-/// row gets one message at a time, with pauses in between.
+/// An AIMD window: it is halved on each failure, and grows by one on each response. After several consecutive failures,
+/// the endpoint gets one message at a time, with backoff.
 #[derive(Debug)]
 pub(super) struct Pace {
     window: usize,
@@ -50,14 +50,14 @@ impl Pace {
         (self.not_before > now).then_some(self.not_before)
     }
 
-    /// Pauses until this time, before which nothing is claimed.
+    /// Pauses claiming until the given time.
     pub(super) fn pause(&mut self, until: Instant) {
         self.not_before = self.not_before.max(until);
     }
 
     pub(super) fn note(&mut self, verdict: Verdict, now: Instant) {
         match verdict {
-            // A refusal of one message is an answer, too: the endpoint is alive.
+            // A rejection of one message also shows that the endpoint is alive.
             Verdict::Delivered | Verdict::Never => {
                 self.failures_in_a_row = 0;
                 self.window = (self.window + 1).min(self.window_max);
@@ -72,7 +72,7 @@ impl Pace {
                     self.pause(now + backoff.delay(beyond + 1));
                 }
             }
-            // The node is busy, which says nothing of the endpoint.
+            // This node is overloaded, which does not affect the endpoint's health.
             Verdict::NotTried => self.pause(now + FAILING_PAUSE_MAX),
         }
     }
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_that_fails_gets_one_at_a_time_and_recovers() {
+    fn failing_endpoint_is_limited_to_one_message_until_it_recovers() {
         let now = Instant::now();
         let mut pace = Pace::new(IN_FLIGHT_MAX, now);
         assert_eq!(pace.window(), IN_FLIGHT_MAX);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_an_answer_and_a_busy_node_says_nothing_of_an_endpoint() {
+    fn rejections_and_skipped_attempts_leave_endpoint_healthy() {
         let now = Instant::now();
         let mut pace = Pace::new(4, now);
         for _ in 0..10 {

@@ -17,7 +17,7 @@ use crate::limits::{CLAIM_TIME_MIN, FAILING_PAUSE_MAX, REPEAT_WAIT_MIN};
 struct MemoryInbox {
     state: Mutex<State>,
     changed: Notify,
-    /// So many of the next calls fail.
+    /// The number of upcoming calls that fail.
     fails: AtomicUsize,
 }
 
@@ -157,7 +157,7 @@ impl Inbox for MemoryInbox {
     }
 }
 
-/// An endpoint that answers as the test says.
+/// An endpoint with scripted responses.
 struct Endpoint<F> {
     takes: Duration,
     answer: F,
@@ -227,7 +227,7 @@ fn settings() -> WorkerSettings {
     ))
 }
 
-/// Settings for mail, whose receivers can't recognize a repeat.
+/// Settings for email, whose receivers cannot detect duplicates.
 fn mail() -> WorkerSettings {
     let protocol = SubscriptionProtocol::Email;
     WorkerSettings::new(schedule(protocol, fixed_policy(protocol)))
@@ -236,7 +236,7 @@ fn mail() -> WorkerSettings {
 const QUICK: Duration = Duration::from_millis(10);
 
 #[tokio::test(start_paused = true)]
-async fn all_are_delivered_and_few_are_claimed_at_one_time() {
+async fn all_messages_are_delivered_within_in_flight_limit() {
     let inbox = MemoryInbox::with(1000);
     let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
     let running = Running::start(&inbox, &transport, settings());
@@ -254,7 +254,7 @@ async fn all_are_delivered_and_few_are_claimed_at_one_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_is_tried_by_the_policy_and_then_given_up() {
+async fn message_is_retried_by_policy_then_abandoned() {
     let inbox = MemoryInbox::with(2);
     let transport = endpoint(QUICK, |message, _| match message {
         0 => Report::retry(Some(500), "down"),
@@ -279,7 +279,7 @@ async fn a_message_is_tried_by_the_policy_and_then_given_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dead_endpoint_with_a_million_messages_costs_one_socket_and_a_try_a_second() {
+async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     let inbox = MemoryInbox::with(1_000_000);
     let begun = Instant::now();
     let dead_for = Duration::from_secs(600);
@@ -312,14 +312,14 @@ async fn a_dead_endpoint_with_a_million_messages_costs_one_socket_and_a_try_a_se
             .all(|(_, standing)| *standing == Standing::Failing)
     );
 
-    // The endpoint recovers: within a second that is noticed, and the limit rises again.
+    // The worker detects the endpoint's recovery within a second, and the limit rises again.
     inbox.until(|state| state.done.len() > 10_000).await;
     running.stop().await;
     assert_eq!(inbox.state().claimed_max, IN_FLIGHT_MAX);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rate_is_kept() {
+async fn rate_limit_is_enforced() {
     let inbox = MemoryInbox::with(10_000);
     let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
     let slow = WorkerSettings {
@@ -343,7 +343,7 @@ async fn a_rate_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_not_tried_is_no_failure() {
+async fn skipped_attempts_do_not_count_as_failures() {
     let inbox = MemoryInbox::with(1);
     let tries = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&tries);
@@ -364,7 +364,7 @@ async fn what_was_not_tried_is_no_failure() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_inbox_that_fails_is_asked_again() {
+async fn failed_inbox_requests_are_retried() {
     let inbox = MemoryInbox::with(20);
     inbox.fails.store(7, Ordering::SeqCst);
     let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
@@ -375,7 +375,7 @@ async fn an_inbox_that_fails_is_asked_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_lets_attempts_end_or_puts_their_messages_back() {
+async fn stop_finishes_attempts_or_releases_their_messages() {
     for (takes, done, back) in [
         (SHUTDOWN_GRACE / 2, 5, 0),
         (Duration::from_secs(3600), 0, 5),
@@ -397,7 +397,7 @@ async fn a_stop_lets_attempts_end_or_puts_their_messages_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delivery_without_end_is_ended() {
+async fn hanging_delivery_times_out() {
     let inbox = MemoryInbox::with(1);
     let transport = endpoint(Duration::from_secs(1_000_000), |_, _| {
         Report::delivered(Some(200), "")
@@ -409,9 +409,9 @@ async fn a_delivery_without_end_is_ended() {
     assert_eq!(transport.tried(), 4);
 }
 
-/// However long an attempt takes, its claim does not end meanwhile, not even if one renewal fails.
+/// A claim does not expire during a long attempt, even if one renewal fails.
 #[tokio::test(start_paused = true)]
-async fn what_is_under_way_stays_claimed() {
+async fn claim_is_renewed_while_delivery_is_in_flight() {
     let inbox = MemoryInbox::with(1);
     let ten_minutes = Duration::from_secs(600);
     let transport = endpoint(ten_minutes, |_, _| Report::delivered(Some(250), ""));
@@ -433,7 +433,7 @@ async fn what_is_under_way_stays_claimed() {
     assert_eq!(transport.tried(), 1);
 }
 
-/// Takes messages and never answers.
+/// Accepts messages and never responds.
 struct Silent;
 
 impl Transport for Silent {
@@ -450,7 +450,7 @@ impl Transport for Silent {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_has_nobody_send_again_at_once_what_may_have_been_taken() {
+async fn stop_delays_resend_of_in_doubt_messages() {
     let inbox = MemoryInbox::with(2);
     let running = Running::start(&inbox, &Arc::new(Silent), mail());
     inbox.until(|_| true).await;
@@ -464,7 +464,7 @@ async fn a_stop_has_nobody_send_again_at_once_what_may_have_been_taken() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_endpoint_that_asks_for_time_is_left_alone() {
+async fn retry_after_pauses_all_deliveries() {
     let inbox = MemoryInbox::with(100);
     let minute = Duration::from_secs(60);
     let begun = Instant::now();
@@ -480,12 +480,12 @@ async fn an_endpoint_that_asks_for_time_is_left_alone() {
     running.stop().await;
     let tried = transport.tried.lock().unwrap().clone();
     let early = tried.iter().filter(|(at, _)| *at - begun < minute);
-    // At most the attempts that were in flight when the endpoint asked to wait.
+    // At most the attempts that were in flight when the endpoint returned `Retry-After`.
     assert!(early.count() <= IN_FLIGHT_MAX);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_ends_a_worker_that_waits_for_messages() {
+async fn stop_ends_idle_worker() {
     let inbox = MemoryInbox::with(0);
     let transport = endpoint(QUICK, |_, _| Report::delivered(Some(200), ""));
     let running = Running::start(&inbox, &transport, settings());
@@ -495,7 +495,7 @@ async fn a_stop_ends_a_worker_that_waits_for_messages() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_attempt_that_panics_ends_no_worker() {
+async fn panicking_attempt_does_not_stop_worker() {
     let inbox = MemoryInbox::with(10);
     let transport = endpoint(QUICK, |message, _| {
         assert_ne!(message, 3, "for the test");

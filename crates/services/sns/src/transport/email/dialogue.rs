@@ -1,8 +1,7 @@
-//! Sends a mail to the server, step by step. Each step has the time-out of RFC 5321, and its own interpretation of a
-//! refusal.
+//! Runs the SMTP session for one email. Each step has its own RFC 5321 timeout and its own classification of errors.
 //!
-//! If the dialogue ends before the answer to the text, it is not known whether the server will deliver the mail. So
-//! that answer is waited for for ten minutes, and nothing that comes after it counts.
+//! If the session ends before the reply to the message body, the delivery is in doubt. The client therefore waits ten
+//! minutes for that reply, and ignores any later failure.
 
 use std::fmt;
 use std::time::Duration;
@@ -32,11 +31,11 @@ pub(super) struct Server {
     pub(super) credentials: Option<Credentials>,
     /// This client's name in EHLO.
     pub(super) name: ClientId,
-    /// Time-out of a step, if it is shorter than the standard's.
+    /// The timeout of a step, if it is shorter than the standard's.
     pub(super) step_time: Option<Duration>,
 }
 
-/// One step of the dialogue.
+/// One step of the SMTP session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// Connecting, the greeting and EHLO, which lettre does in one call.
@@ -67,7 +66,7 @@ impl Step {
     fn time_max(self) -> Duration {
         match self {
             Self::Greeting => MAIL_CONNECT_MAX + 2 * MAIL_COMMAND_MAX,
-            // STARTTLS is followed by another EHLO, and a login may take several answers.
+            // STARTTLS is followed by another EHLO, and a login may take several round trips.
             Self::Encryption | Self::Login => 2 * MAIL_COMMAND_MAX,
             Self::Sender | Self::Recipient => MAIL_COMMAND_MAX,
             Self::Data => MAIL_DATA_MAX,
@@ -75,9 +74,9 @@ impl Step {
         }
     }
 
-    /// Judges a refusal. A refusal of the recipient or the text is final if its code says so. One in an earlier step (a
-    /// greeting of 554, the login, the sender's address) concerns the server or its settings, which the operator can
-    /// correct.
+    /// Classifies an error. A rejection of the recipient or the body is permanent if its code says so. An error in an
+    /// earlier step (a 554 greeting, the login, the sender's address) concerns the server or its settings, which the
+    /// operator can fix, so it is retried.
     fn refused(self, error: &Error) -> Report {
         let status = error.status().map(u16::from);
         let is_of_mail = matches!(self, Self::Recipient | Self::Data | Self::Text);
@@ -89,7 +88,7 @@ impl Step {
         }
     }
 
-    /// Checks the kind of an answer. Another kind means that client and server are out of step.
+    /// Checks the severity of a reply. An unexpected one means that the client and the server are out of sync.
     fn expect(self, answer: &Response, kind: Severity) -> Result<(), Report> {
         if answer.code().severity == kind {
             return Ok(());
@@ -101,7 +100,7 @@ impl Step {
 }
 
 impl Server {
-    /// Sends a mail, over a connection of its own.
+    /// Sends an email over a new connection.
     pub(super) async fn send(
         &self,
         from: &Address,
@@ -123,7 +122,7 @@ impl Server {
         let guard = Guard::default();
         let found = guard.resolve(&self.host, self.port, Origin::Operator).await;
         let addresses = found.map_err(|error| Report::retry(None, error))?;
-        // The addresses are tried one after the other, and share the time.
+        // The addresses are tried in sequence, and share the timeout.
         let share = MAIL_CONNECT_MAX / u32::try_from(addresses.len()).unwrap_or(1).max(1);
         let wrapper = match &self.tls {
             Tls::Wrapper(tls) => Some(tls.clone()),

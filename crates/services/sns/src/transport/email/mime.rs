@@ -1,6 +1,7 @@
 //! Encodes a mail: headers and a text, in ASCII (RFC 5322, 2045, 2047).
 //!
-//! It has one part, in plain text. What a user chose (subject, names) is encoded, so that it can't add headers.
+//! The email has a single plain text body. User-supplied values (subject, names) are encoded to prevent header
+//! injection.
 
 use std::time::SystemTime;
 
@@ -52,7 +53,7 @@ fn phrase(name: &str) -> String {
     words(name)
 }
 
-/// Encodes a subject. A text that looks like an encoded word is encoded, too.
+/// Encodes a subject. Text that resembles an encoded word is also encoded.
 fn unstructured(text: &str) -> String {
     if is_printable(text) && !text.contains("=?") && text.len() <= LINE_BYTES_MAX / 2 {
         return text.to_owned();
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_texts_are_sent_as_they_are() {
+    fn ascii_text_is_sent_unencoded() {
         let (headers, text) = made(None, "A subject", "one\ntwo\r\n\tthree\n");
         assert_eq!(text, "one\r\ntwo\r\n\tthree");
         for (name, value) in [
@@ -178,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_encoded_and_come_back() {
+    fn other_text_round_trips_through_base64() {
         for text in [
             "Grüße\n".repeat(100),
             "x".repeat(2000),
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_subjects_make_no_header() {
+    fn names_and_subjects_cannot_inject_headers() {
         let long = "ü€😀".repeat(33);
         for chosen in [&*long, "a\r\nBcc: eve@example.net", "=?utf-8?B?eA==?=ü"] {
             let (headers, _) = made(Some(chosen), chosen, "x");

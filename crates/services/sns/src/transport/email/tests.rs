@@ -1,4 +1,4 @@
-//! Sends mails to a mock server, with and without TLS, and to one that refuses.
+//! Tests email delivery against a mock SMTP server: with and without TLS, with errors, and with timeouts.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,16 +21,16 @@ struct Behaviour {
     tls: Option<TlsAcceptor>,
     /// TLS from the first byte, rather than by STARTTLS.
     is_wrapped: bool,
-    /// The answer to a recipient, if that is refused.
+    /// The error reply to RCPT TO, if the recipient is rejected.
     refuses: Option<&'static str>,
-    /// The login that it requires.
+    /// The required login.
     wants: Option<&'static str>,
     hangs: bool,
-    /// The greeting, if it is not a normal one.
+    /// Overrides the normal greeting.
     greets: Option<&'static str>,
-    /// How long it takes to confirm a mail.
+    /// The delay before the server confirms an email.
     thinks: Duration,
-    /// It does not answer QUIT, nor close the connection.
+    /// Whether the server ignores QUIT and leaves the connection open.
     stays: bool,
 }
 
@@ -94,7 +94,7 @@ async fn serve(
     }
 }
 
-/// Speaks SMTP to the end of the session, or up to STARTTLS: then it returns the stream.
+/// Serves an SMTP session until it ends, or until STARTTLS, in which case it returns the stream.
 async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     greets: bool,
@@ -192,7 +192,7 @@ async fn send(settings: &MailSettings, mail: &Mail) -> Report {
 }
 
 #[tokio::test]
-async fn a_mail_has_subject_text_and_footer_and_no_header_of_a_strangers() {
+async fn email_has_subject_body_and_footer_and_no_injected_header() {
     let server = MailServer::start(Behaviour::default()).await;
     let report = send(&settings(server.port), &mail()).await;
     assert_eq!(report, Report::delivered(Some(250), "queued as 7"));
@@ -220,7 +220,7 @@ async fn a_mail_has_subject_text_and_footer_and_no_header_of_a_strangers() {
 }
 
 #[test]
-fn confirmations_have_the_link_and_json_is_left_alone() {
+fn confirmation_has_link_and_json_is_unchanged() {
     let confirmation = Mail::confirmation("a@b.c", None, "arn:t", "https://broker/?Token=1");
     assert!(confirmation.text.contains("arn:t\n"));
     assert!(confirmation.text.contains("\nhttps://broker/?Token=1\n"));
@@ -230,7 +230,7 @@ fn confirmations_have_the_link_and_json_is_left_alone() {
 }
 
 #[tokio::test]
-async fn tls_is_as_set_and_certificates_are_checked() {
+async fn tls_mode_is_enforced_and_certificates_are_verified() {
     let (ours, theirs) = (Identity::new(), Identity::new());
     for (security, is_wrapped) in [(MailSecurity::StartTls, false), (MailSecurity::Tls, true)] {
         let manner = Behaviour {
@@ -254,12 +254,12 @@ async fn tls_is_as_set_and_certificates_are_checked() {
             credentials: Some(("ann".to_owned(), "wrong".to_owned())),
             ..trusting(&ours)
         };
-        // The operator has to correct that; the message is not refused for good.
+        // The operator can fix the login, so the failure is retryable.
         let report = send(&wrong, &mail()).await;
         assert_eq!((report.verdict, report.status), (Verdict::Retry, Some(535)));
         assert_eq!(server.mails().len(), 1);
     }
-    // A server that cannot speak TLS gets no mail in plain text.
+    // The client does not fall back to plain text if the server lacks TLS.
     let server = MailServer::start(Behaviour::default()).await;
     let strict = MailSettings {
         security: MailSecurity::StartTls,
@@ -271,7 +271,7 @@ async fn tls_is_as_set_and_certificates_are_checked() {
 }
 
 #[tokio::test]
-async fn refusals_are_for_good_or_for_now() {
+async fn recipient_errors_are_classified_as_permanent_or_retryable() {
     for (refuses, verdict) in [
         ("550 no such user", Verdict::Never),
         ("552 too much", Verdict::Never),
@@ -297,9 +297,9 @@ async fn refusals_are_for_good_or_for_now() {
     );
 }
 
-/// A server greets clients that connect too often like this. It does not refuse the mail for good.
+/// Servers send this greeting to clients that connect too often. It is not a permanent rejection of the email.
 #[tokio::test]
-async fn a_refusal_before_the_mail_is_the_servers_own_matter() {
+async fn error_greeting_is_retried() {
     let server = MailServer::start(Behaviour {
         greets: Some("554 5.7.1 not now"),
         ..Behaviour::default()
@@ -309,9 +309,9 @@ async fn a_refusal_before_the_mail_is_the_servers_own_matter() {
     assert_eq!((report.verdict, report.status), (Verdict::Retry, Some(554)));
 }
 
-/// Under tokio's paused clock the server's ten minutes pass at once.
+/// Tokio's paused clock skips the server's ten-minute delay.
 #[tokio::test]
-async fn a_slow_server_is_waited_for_as_long_as_the_standard_says() {
+async fn slow_server_gets_the_rfc_timeout() {
     for (thinks, verdict) in [
         (MAIL_END_MAX - Duration::from_secs(1), Verdict::Delivered),
         (2 * MAIL_END_MAX, Verdict::Unsure),
@@ -349,7 +349,7 @@ async fn a_slow_server_is_waited_for_as_long_as_the_standard_says() {
 }
 
 #[tokio::test]
-async fn a_server_that_hangs_or_is_not_there_is_tried_again() {
+async fn hanging_or_unreachable_server_is_retried() {
     let server = MailServer::start(Behaviour {
         hangs: true,
         ..Behaviour::default()

@@ -4,19 +4,19 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use levada_outbound::{CallError, Endpoint, HttpPost, Report, Standing};
 
-/// AWS's own user agent: some firewalls let only that pass.
+/// AWS's user agent, which some firewalls require.
 const USER_AGENT: &str = "Amazon Simple Notification Service Agent";
 /// The content type of AWS's documents.
 const DOCUMENT: &str = "text/plain; charset=UTF-8";
 
-/// The kind of a post: `x-amz-sns-message-type`.
+/// The value of `x-amz-sns-message-type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PostKind {
-    /// A message of the topic.
+    /// A published message.
     Notification,
-    /// Asks the endpoint to confirm its subscription.
+    /// Requests that the endpoint confirm its subscription.
     SubscriptionConfirmation,
-    /// Tells the endpoint that its subscription has ended, with a link to subscribe again.
+    /// Notifies the endpoint that its subscription was deleted, with a link to subscribe again.
     UnsubscribeConfirmation,
 }
 
@@ -31,24 +31,24 @@ impl PostKind {
     }
 }
 
-/// One post.
+/// One POST request.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Post {
     /// The subscription's endpoint, possibly with a user name and a password.
     pub url: String,
-    /// Its kind.
+    /// The message type.
     pub kind: PostKind,
-    /// The same in every attempt.
+    /// The message ID, which is the same in every attempt.
     pub message_id: String,
     /// The topic.
     pub topic_arn: String,
-    /// The subscription's ARN; None for a request to confirm, as there is none yet.
+    /// The subscription's ARN; `None` for a `SubscriptionConfirmation`.
     pub subscription_arn: Option<String>,
     /// Whether the body is the raw message.
     pub raw: bool,
-    /// The content type by the delivery policy.
+    /// The content type from the delivery policy.
     pub content_type: String,
-    /// The document, or the raw message.
+    /// The JSON envelope, or the raw message.
     pub body: Bytes,
 }
 
@@ -79,7 +79,7 @@ impl Post {
         if self.raw {
             set("x-amz-sns-rawdelivery", "true")?;
         }
-        // The policy applies to messages, not to requests to confirm.
+        // The delivery policy applies to notifications, not to confirmations.
         let content_type = match self.kind {
             PostKind::Notification => &*self.content_type,
             _ => DOCUMENT,

@@ -1,4 +1,4 @@
-//! Posts to endpoints that answer correctly, with errors, slowly, endlessly, or with redirects.
+//! Tests HTTP delivery to endpoints that succeed, fail, stall, stream endlessly or redirect.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ async fn send(client: &Client, url: String) -> Report {
 }
 
 #[tokio::test]
-async fn headers_are_those_of_aws_and_connections_are_kept() {
+async fn headers_match_aws_and_connections_are_reused() {
     let server = StandIn::plain(|_| Reply::text(200, "thanks")).await;
     let client = client(&[]);
     let delivered = send(&client, server.url("/hook?a=b")).await;
@@ -94,7 +94,7 @@ async fn headers_are_those_of_aws_and_connections_are_kept() {
 }
 
 #[tokio::test]
-async fn statuses_mean_what_aws_says() {
+async fn status_codes_are_classified_as_on_aws() {
     let server = StandIn::plain(|seen| Reply::status(seen.uri[1..].parse().unwrap())).await;
     let client = client(&[]);
     for (status, verdict) in [
@@ -122,7 +122,7 @@ async fn statuses_mean_what_aws_says() {
 }
 
 #[tokio::test]
-async fn retry_after_is_told_within_its_bound() {
+async fn retry_after_is_reported_and_capped() {
     let server = StandIn::plain(|seen| {
         let (status, after) = seen.uri[1..].split_once('/').unwrap();
         let after = after.replace("%20", " ");
@@ -154,9 +154,9 @@ async fn retry_after_is_told_within_its_bound() {
     assert!((500..=600).contains(&wait.as_secs()), "{wait:?}");
 }
 
-/// A server that answers one request, holds the next one for a while, and then closes the connection without an answer.
+/// The server responds to one request, holds the next for a while, and then closes the connection without responding.
 #[tokio::test]
-async fn what_a_server_had_for_a_while_is_not_sent_again_at_once() {
+async fn request_is_not_resent_if_connection_closes_late() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let served = tokio::spawn(async move {
@@ -179,7 +179,7 @@ async fn what_a_server_had_for_a_while_is_not_sent_again_at_once() {
 }
 
 #[tokio::test]
-async fn who_hangs_or_stalls_is_left_and_tried_again() {
+async fn hanging_or_stalled_endpoint_times_out_as_retryable() {
     let server = StandIn::plain(|seen| match &*seen.uri {
         "/hang" => Reply::Hang,
         _ => Reply::Stalled,
@@ -204,7 +204,7 @@ async fn who_hangs_or_stalls_is_left_and_tried_again() {
 }
 
 #[tokio::test]
-async fn an_answer_without_end_is_read_to_the_bound() {
+async fn endless_response_is_truncated_at_limit() {
     let server = StandIn::plain(|_| Reply::Endless).await;
     let client = client(&[]);
     let endpoint = Endpoint::parse(&server.url("/")).unwrap();
@@ -226,7 +226,7 @@ async fn an_answer_without_end_is_read_to_the_bound() {
 }
 
 #[tokio::test]
-async fn redirections_are_not_followed() {
+async fn redirects_are_not_followed() {
     let elsewhere = StandIn::plain(|_| Reply::status(200)).await;
     let to = elsewhere.url("/");
     let server =
@@ -238,7 +238,7 @@ async fn redirections_are_not_followed() {
 }
 
 #[tokio::test]
-async fn certificates_are_checked() {
+async fn server_certificates_are_verified() {
     let (ours, theirs) = (Identity::new(), Identity::new());
     let server = StandIn::tls(Speaks::Http1, &ours, None, |_| Reply::status(200)).await;
     let refused = send(&client(&[&theirs]), server.tls_url("/")).await;
@@ -253,7 +253,7 @@ async fn certificates_are_checked() {
     let trusted = client(&[&theirs, &ours]);
     let delivered = send(&trusted, server.tls_url("/")).await;
     assert_eq!(delivered.verdict, Verdict::Delivered, "{delivered:?}");
-    // The certificate does not have the address as a name.
+    // The certificate does not cover the IP address.
     let by_address = format!("https://{}/", server.address);
     let refused = send(&trusted, by_address).await;
     assert_eq!(refused.verdict, Verdict::Retry);
@@ -261,7 +261,7 @@ async fn certificates_are_checked() {
 }
 
 #[tokio::test]
-async fn the_guard_stands_before_every_connection() {
+async fn guard_checks_every_connection() {
     let server = StandIn::plain(|_| Reply::status(200)).await;
     let strict = guarded(&[], GuardSettings::default(), Duration::from_secs(10));
     for url in [
@@ -275,7 +275,7 @@ async fn the_guard_stands_before_every_connection() {
     }
     assert_eq!(server.connections(), 0);
 
-    // An address of the operator's is reached, and its connection is not used for a user's endpoint.
+    // An operator's address is allowed, but its connection is not reused for a user's endpoint.
     let endpoint = Endpoint::parse(&server.url("/")).unwrap();
     let call = Call {
         endpoint: &endpoint,
@@ -292,7 +292,7 @@ async fn the_guard_stands_before_every_connection() {
     assert_eq!(report.verdict, Verdict::Never);
     assert_eq!(server.seen().len(), 1);
 
-    // The cluster's own port is refused, though loopback is allowed.
+    // The cluster's own port is blocked, although loopback is allowed.
     let settings = GuardSettings {
         allow_loopback: true,
         own_ports: [server.address.port()].into(),
@@ -308,7 +308,7 @@ async fn the_guard_stands_before_every_connection() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_tried_again() {
+async fn unreachable_endpoint_is_retried() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
@@ -339,7 +339,7 @@ async fn closing_server(
 }
 
 #[tokio::test]
-async fn a_kept_connection_that_was_closed_is_no_failure() {
+async fn closed_pooled_connection_does_not_fail_delivery() {
     let (url, served) = closing_server(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", 3).await;
     let client = client(&[]);
     for _ in 0..3 {
@@ -350,7 +350,7 @@ async fn a_kept_connection_that_was_closed_is_no_failure() {
 }
 
 #[tokio::test]
-async fn what_is_no_http_is_tried_again() {
+async fn invalid_http_response_is_retried() {
     for answer in [
         &b"SSH-2.0-OpenSSH_9.9\r\n"[..],
         b"",
@@ -367,7 +367,7 @@ async fn what_is_no_http_is_tried_again() {
 }
 
 #[tokio::test]
-async fn names_and_passwords_are_sent_to_who_asks() {
+async fn credentials_are_sent_only_after_challenge() {
     let server = StandIn::plain(|seen| {
         let asks = match &*seen.uri {
             "/basic" => "Basic realm=\"x\"",

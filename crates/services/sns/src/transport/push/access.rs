@@ -42,7 +42,7 @@ impl TokenSlot {
 pub(super) struct AccessTokens(CredentialCache<TokenSlot>);
 
 impl AccessTokens {
-    /// Makes a request with a credential's token; if that is refused, once more with a new one.
+    /// Sends a request with a credential's token. After a 401 response, retries once with a new token.
     pub(super) async fn call(
         &self,
         key: [u8; 32],
@@ -68,7 +68,7 @@ impl AccessTokens {
             self.0.forget(key, &slot);
             answer = Some(answered);
         }
-        // Both tokens were refused: the credential is not valid any more.
+        // Both tokens were rejected, so the credential is no longer valid.
         answer.ok_or_else(|| {
             Report::retry(None, "failed to get an access token for the push service")
         })
@@ -86,7 +86,7 @@ impl AccessTokens {
 pub(super) struct Grant<'a> {
     /// The URL.
     pub(super) endpoint: &'a Endpoint,
-    /// Makes the form. It is called only when a token is needed, as the form may have to be signed.
+    /// Builds the form. It is called only when a token is needed, because the form may have to be signed.
     pub(super) form: &'a (dyn Fn() -> Result<Vec<(&'static str, String)>, Report> + Sync),
 }
 
@@ -108,7 +108,7 @@ impl Grant<'_> {
             headers,
             body,
         };
-        // A state of its own: a failure of this request does not put the message itself in doubt.
+        // Uses a separate flag, because a failure of this request does not put the message in doubt.
         let called = Handover::default().during(client.call(call)).await;
         let answer = called.map_err(Report::from)?;
         if !answer.status.is_success() {

@@ -19,7 +19,7 @@ use crate::limits::APNS_TOKEN_AGE_MAX;
 
 #[derive(Debug)]
 pub(super) struct Apns {
-    /// For authentication by token: it presents no certificate.
+    /// The client for token authentication, which presents no certificate.
     client: Client,
     production: Endpoint,
     sandbox: Endpoint,
@@ -75,8 +75,8 @@ impl Apns {
             &credentials.team_id,
         ];
         let key = remembered::key(&identity_of);
-        // Apple ties a connection to the first team and key that it sees on it, and refuses others for good
-        // (InvalidProviderToken). A key that is limited to some apps needs a connection for each app.
+        // Apple ties a connection to the first team and key that it sees, and permanently rejects others
+        // (InvalidProviderToken). A key that is restricted to some apps needs a connection per app.
         let party = [&identity_of[..], &[credentials.bundle_id.as_str()]].concat();
         let party = Some(remembered::key(&party));
         let mut answer = None;
@@ -116,7 +116,7 @@ impl Apns {
     }
 }
 
-/// The principal is a certificate in PEM form, or the id of a key, which has ten characters.
+/// Builds the identity for credentials whose principal is a PEM certificate or a ten-character key ID.
 fn identity(credentials: &PushCredentials, client: &Client) -> Result<Identity, Report> {
     let bad = |what: &str| Report::never(None, what);
     if !credentials.principal.contains("-----BEGIN") {
@@ -166,7 +166,7 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
         false if is_background(document) => "background",
         false => "alert",
     });
-    // Apple refuses background messages of the highest priority.
+    // Apple rejects background messages with the highest priority.
     let priority = reserved("PRIORITY").unwrap_or(if kind == "background" { "5" } else { "10" });
     let bundle = &message.credentials.bundle_id;
     let topic = match reserved("TOPIC") {

@@ -18,7 +18,7 @@ use super::{Inner, PushMessage, plain_data, remembered};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-/// Lifetime of a signed claim; Google accepts an hour at most.
+/// The lifetime of a JWT assertion. Google accepts at most an hour.
 const CLAIM_SECS: u64 = 3_600;
 
 /// A service account. Its `token_uri` is ignored, as only the operator chooses addresses.
@@ -186,8 +186,8 @@ fn migrated(mut old: Map<String, Value>) -> Map<String, Value> {
     request
 }
 
-/// Splits a legacy notification: title, body and image are for all platforms; the rest is for Android, in part under
-/// new names.
+/// Splits a legacy notification. Title, body and image apply to all platforms. The other fields are for Android, and
+/// some are renamed.
 fn split_notification(
     notification: Map<String, Value>,
 ) -> (Map<String, Value>, Map<String, Value>) {
@@ -224,7 +224,7 @@ struct ErrorDetail {
     error_code: Option<String>,
 }
 
-/// Judges an answer by its status, and by Google's own code in it.
+/// Classifies a response by its status and its FCM error code.
 fn report(answer: &Answer) -> Report {
     let report = answer.report();
     let body: Response = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn older_messages_are_put_into_the_new_form() {
+    fn legacy_messages_are_converted_to_v1_format() {
         let old = json!({
             "notification": {"title": "t", "body": "b", "sound": "ding", "android_channel_id": "c", "badge": 1},
             "data": {"n": 1, "o": {"a": true}, "s": "x"},

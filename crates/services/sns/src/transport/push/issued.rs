@@ -1,11 +1,11 @@
-//! Checks whether credentials look like ones that a platform issues: with others every delivery would fail, so none is
-//! tried.
+//! Checks whether credentials have the format that a platform issues. Otherwise every delivery would fail, so none is
+//! attempted.
 
 use super::PushMessage;
 
-/// The beginning of a private key, as issued by Apple, and by Google within a service account's JSON.
+/// The start of a PEM private key, as issued by Apple, and by Google within a service account's JSON.
 const KEY_BEGINS: &str = "-----BEGIN ";
-/// The beginning of Amazon's client ids.
+/// The prefix of Amazon's client IDs.
 const AMAZONS_BEGIN: &str = "amzn1.";
 
 impl PushMessage {
@@ -33,7 +33,7 @@ mod tests {
     use crate::transport::push::{PushCredentials, PushText};
 
     #[test]
-    fn credentials_are_known_by_their_form() {
+    fn credentials_are_recognized_by_format() {
         let key = "-----BEGIN PRIVATE KEY-----\nMIG";
         let account = r#"{"private_key":"-----BEGIN PRIVATE KEY-----\nMII"}"#;
         for (platform, principal, credential, is_issued) in [

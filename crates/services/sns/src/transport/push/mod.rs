@@ -1,7 +1,7 @@
-//! Pushes to apps on phones: Google's FCM, Apple's APNs, Amazon's ADM.
+//! Mobile push notifications: Google's FCM, Apple's APNs and Amazon's ADM.
 //!
-//! The operator configures the platforms' addresses (the defaults are their public ones); a user provides the
-//! credentials. No part of a credential is used as an address: otherwise any user who may create an application could
+//! The operator configures the platforms' addresses, which default to the public ones, and a user provides the
+//! credentials. No address is ever taken from a credential, because any user who can create an application could then
 //! make the broker send requests anywhere.
 
 mod access;
@@ -79,13 +79,13 @@ impl std::fmt::Debug for PushCredentials {
 pub enum PushText {
     /// Plain text, for any protocol.
     Plain(String),
-    /// The platform's own entry, such as `GCM`, in a message with one text for each protocol: a JSON document in the
-    /// platform's format.
+    /// A JSON payload in the platform's format, from the platform's entry (such as `GCM`) of a `MessageStructure=json`
+    /// message.
     Structured(String),
 }
 
 impl PushText {
-    /// The platform's document; for a plain text the one that `plain` makes of it.
+    /// Returns the platform's JSON payload. `plain` builds it from a plain text.
     fn document(&self, plain: fn(&str) -> Value) -> Result<Map<String, Value>, Report> {
         let bad =
             |why: &str| Report::never(None, format_args!("the push notification payload {why}"));
@@ -134,7 +134,7 @@ impl PushMessage {
     }
 }
 
-/// Sends messages to platforms. Cloned freely.
+/// Sends messages to push platforms. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Push(Arc<Inner>);
 

@@ -1,4 +1,4 @@
-//! A cache of values that are derived from credentials, such as tokens and connections, with a limit.
+//! A bounded cache of values that are derived from credentials, such as tokens and connections.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +16,7 @@ impl<V> Default for CredentialCache<V> {
     }
 }
 
-/// The cache key of a credential: its hash, so that the credential itself is stored in no more places than necessary.
+/// Returns the cache key of a credential. It is a hash, so that the cache does not retain the secret.
 pub(super) fn key(parts: &[&str]) -> [u8; 32] {
     let mut text = Vec::new();
     for part in parts {
@@ -29,8 +29,8 @@ pub(super) fn key(parts: &[&str]) -> [u8; 32] {
 }
 
 impl<V> CredentialCache<V> {
-    /// The cached value of a key if it is still good, else a new one. If there are too many values, all are dropped:
-    /// they can be made again.
+    /// Returns the cached value if it is still valid, or creates a new one. A full cache is cleared, because all values
+    /// can be recreated.
     pub(super) fn get<E>(
         &self,
         key: [u8; 32],
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_made_once_and_their_number_is_bounded() {
+    fn values_are_cached_and_cache_is_bounded() {
         let remembered = CredentialCache::default();
         let get = |name: &str, is_good: bool| {
             let made = remembered.get(key(&[name]), |_| is_good, || Ok::<_, Infallible>(0));

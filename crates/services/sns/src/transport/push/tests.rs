@@ -43,7 +43,7 @@ async fn send(push: &Push, message: &PushMessage) -> Report {
     push.send(message, Standing::Healthy).await
 }
 
-/// Header and claims of a token; checks its signature.
+/// Verifies a token's signature, and returns its header and claims.
 fn claims(
     token: &str,
     algorithm: &'static dyn VerificationAlgorithm,
@@ -86,7 +86,7 @@ fn google_answer(seen: &Seen) -> Reply {
             json!({"error": {"code": status, "details": [{"@type": "x"}, {"errorCode": code}]}});
         Reply::text(status, body.to_string())
     };
-    // The first token is refused after a message with a certain text.
+    // The first token is rejected for the message "stale".
     let body = seen.json();
     let said = body["message"]["data"]["default"].as_str().unwrap_or("");
     match said {
@@ -102,7 +102,7 @@ fn google_answer(seen: &Seen) -> Reply {
 }
 
 #[tokio::test]
-async fn google_gets_signed_claims_and_messages_in_its_newer_form() {
+async fn fcm_uses_signed_jwt_and_v1_message_format() {
     let key = rsa::PrivateKey::new(&mut rand::rng(), 2048).unwrap();
     let pem = key.to_pkcs8_pem(rsa::pkcs8::LineEnding::LF).unwrap();
     let der = PrivatePkcs8KeyDer::from_pem_slice(pem.as_bytes()).unwrap();
@@ -203,7 +203,7 @@ async fn google_gets_signed_claims_and_messages_in_its_newer_form() {
 }
 
 #[tokio::test]
-async fn a_credential_that_is_refused_is_for_good_and_a_server_that_fails_is_not() {
+async fn rejected_credential_is_permanent_and_token_server_error_is_retried() {
     for (status, verdict) in [
         (401, Verdict::Never),
         (400, Verdict::Never),
@@ -228,7 +228,7 @@ async fn a_credential_that_is_refused_is_for_good_and_a_server_that_fails_is_not
 }
 
 #[tokio::test]
-async fn amazon_gets_its_headers_and_may_rename_a_device() {
+async fn adm_sends_required_headers_and_updates_device_token() {
     let tokens = token_server().await;
     let adm = StandIn::plain(|seen| {
         let body = seen.json();
@@ -297,7 +297,7 @@ fn apple_answer(seen: &Seen) -> Reply {
 }
 
 #[tokio::test]
-async fn apple_gets_a_signed_token_over_one_connection() {
+async fn apns_token_auth_uses_one_connection() {
     let server_identity = Identity::new();
     let apns = StandIn::tls(Speaks::Http2, &server_identity, None, apple_answer).await;
     let addresses = PushAddresses {
@@ -335,7 +335,7 @@ async fn apple_gets_a_signed_token_over_one_connection() {
         assert_eq!((report.verdict, report.fate), (verdict, fate), "{said}");
     }
     let seen = apns.seen();
-    // A token that has expired is made again, once.
+    // An expired token is renewed once.
     assert_eq!((apns.connections(), seen.len()), (1, 9));
     let first = &seen[0];
     let told: Vec<_> = [
@@ -366,7 +366,7 @@ async fn apple_gets_a_signed_token_over_one_connection() {
         json!({"alg": "ES256", "typ": "JWT", "kid": "ABC123DEFG"})
     );
     assert_eq!(claims["iss"], "TEAM");
-    // The same token is used again, as Apple refuses tokens that are renewed too often.
+    // The token is reused, because Apple rejects tokens that are renewed too often.
     assert_eq!(
         first.header("authorization"),
         seen[6].header("authorization")
@@ -403,9 +403,9 @@ async fn apple_gets_a_signed_token_over_one_connection() {
     assert_eq!(sandbox.verdict, Verdict::Retry);
 }
 
-/// Apple ties each connection to the first token on it, and refuses others for good.
+/// Apple ties each connection to its first token, and permanently rejects others.
 #[tokio::test]
-async fn each_team_key_and_app_has_a_connection_at_apple() {
+async fn apns_uses_one_connection_per_team_key_and_app() {
     let holders = std::sync::Mutex::new(std::collections::HashMap::new());
     let identity = Identity::new();
     let apns = StandIn::tls(Speaks::Http2, &identity, None, move |seen| {
@@ -447,7 +447,7 @@ async fn each_team_key_and_app_has_a_connection_at_apple() {
 }
 
 #[tokio::test]
-async fn apple_is_shown_a_certificate_where_there_is_one() {
+async fn apns_uses_client_certificate_if_configured() {
     let (server_identity, app) = (Identity::new(), Identity::new());
     let apns = StandIn::tls(
         Speaks::Http2,
@@ -496,7 +496,7 @@ async fn apple_is_shown_a_certificate_where_there_is_one() {
 }
 
 #[tokio::test]
-async fn other_platforms_are_not_served() {
+async fn unsupported_platform_or_missing_key_fails_permanently() {
     let push = at(&PushAddresses::default(), &[]);
     let report = send(
         &push,

@@ -25,7 +25,7 @@ fn settings(url: String, body: SmsBody) -> SmsSettings {
 }
 
 #[tokio::test]
-async fn templates_are_filled_and_nothing_breaks_out_of_them() {
+async fn template_values_are_substituted_and_escaped() {
     let server = StandIn::plain(|_| Reply::text(202, "queued")).await;
     let client = client(&[]);
     let bodies = [
@@ -76,7 +76,7 @@ async fn templates_are_filled_and_nothing_breaks_out_of_them() {
 }
 
 #[tokio::test]
-async fn a_text_that_is_too_long_is_not_sent() {
+async fn oversized_message_is_not_sent() {
     let server = StandIn::plain(|_| Reply::status(200)).await;
     let body = SmsBody::Json(json!({"to": "{to}", "text": "{message}"}));
     let gateway = SmsGateway::new(&settings(server.url("/"), body)).unwrap();
@@ -96,7 +96,7 @@ async fn a_text_that_is_too_long_is_not_sent() {
 }
 
 #[tokio::test]
-async fn a_refusal_within_a_200_is_judged_by_the_setting() {
+async fn success_pattern_detects_rejection_in_200_response() {
     let server = StandIn::plain(|seen| {
         let status = if seen.uri == "/full" { 1 } else { 0 };
         Reply::text(
@@ -128,7 +128,7 @@ async fn a_refusal_within_a_200_is_judged_by_the_setting() {
 }
 
 #[test]
-fn settings_are_checked() {
+fn invalid_settings_are_rejected() {
     let complete = || SmsBody::Form(vec![("a".to_owned(), "{to}{message}".to_owned())]);
     let new = |settings: SmsSettings| SmsGateway::new(&settings).map(drop);
     let url = || "https://gateway.example/".to_owned();
@@ -159,7 +159,7 @@ fn settings_are_checked() {
 }
 
 #[test]
-fn segments_are_counted_as_phones_do() {
+fn segment_counts_follow_gsm_and_ucs2_limits() {
     let of = |text: &str| {
         let segments = Segments::of(text);
         (segments.encoding, segments.count)
@@ -170,7 +170,7 @@ fn segments_are_counted_as_phones_do() {
     assert_eq!(of(&"a".repeat(161)), (Gsm, 2));
     assert_eq!(of(&"a".repeat(306)), (Gsm, 2));
     assert_eq!(of(&"a".repeat(307)), (Gsm, 3));
-    // Each character takes two places, and none is split.
+    // Each character takes two septets, and is never split.
     assert_eq!(of(&"€".repeat(80)), (Gsm, 1));
     assert_eq!(of(&"€".repeat(81)), (Gsm, 2));
     assert_eq!(of(&"€".repeat(153)), (Gsm, 3));

@@ -71,7 +71,7 @@ impl State {
         };
     }
 
-    /// Serves waiters until the next one does not fit. None overtakes it, so that a large request cannot starve.
+    /// Grants permits until the next waiter does not fit. No waiter overtakes it, so a large request cannot starve.
     fn grant(&mut self, semaphore: &FairSemaphore) {
         while let Some((&owner, queue)) = self
             .waiters
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_request_is_not_overtaken_by_a_busy_account() {
+    fn large_request_is_not_overtaken_by_busy_account() {
         let (semaphore, other) = (FairSemaphore::new(4), Some(AccountId::default()));
         let [first, second] = [(); 2].map(|()| semaphore.try_acquire(None, 1).unwrap());
         assert!(semaphore.acquire(None, 1).now_or_never().is_none());

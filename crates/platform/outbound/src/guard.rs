@@ -1,9 +1,8 @@
-//! Decides where requests that users cause may go: not to the cluster itself, nor into its internal network.
+//! SSRF protection: requests to user-supplied URLs must not reach the cluster itself or its internal network.
 //!
-//! Whoever may subscribe an endpoint makes the broker send requests from inside its network. So each address is checked
-//! after its name was looked up and before a connection is made, and the connection goes to the checked address,
-//! without another lookup. Addresses that the operator configures (a mail server, a gateway, a platform) are not
-//! checked, as they do not come from a user.
+//! A user who subscribes an endpoint makes the broker send requests from inside its network. Each address is therefore
+//! checked after DNS resolution, and the connection goes to the checked address without another lookup. Addresses that
+//! the operator configures (a mail server, a gateway, a push platform) are not checked.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,15 +16,14 @@ use thiserror::Error;
 
 use crate::limits::ADDRESSES_MAX;
 
-/// What is allowed besides the public networks, and what is never allowed.
+/// The destinations that are allowed in addition to public networks, and those that are always blocked.
 #[derive(Clone, Debug, Default)]
 pub struct GuardSettings {
-    /// Whether requests may go to this machine, as is useful on a laptop.
+    /// Whether loopback addresses are allowed, which is useful for local development.
     pub allow_loopback: bool,
     /// Networks and hosts that are allowed although they are not public.
     pub allow: Vec<Allowed>,
-    /// Ports on which this cluster's nodes listen. No request goes to such a port at one of `own_addresses` or this
-    /// machine, whatever is allowed.
+    /// The ports that the cluster's nodes listen on. They are always blocked on `own_addresses` and on this machine.
     pub own_ports: BTreeSet<u16>,
     /// Addresses of the cluster's nodes. This machine's own addresses need not be listed.
     pub own_addresses: BTreeSet<IpAddr>,
@@ -36,11 +34,11 @@ pub struct GuardSettings {
 pub enum Allowed {
     /// A network.
     Network(IpNet),
-    /// All addresses of a host's name, which is in lower case.
+    /// All addresses of a host name, which is in lower case.
     Host(String),
 }
 
-/// A text that is neither a network nor a host.
+/// The error for text that is neither a network nor a host name.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("`{0}` is not an IP address, a CIDR range such as 10.0.0.0/8, or a host name")]
 pub struct NotAllowed(String);
@@ -72,30 +70,30 @@ impl Allowed {
     }
 }
 
-/// Where an address comes from: an operator's is not checked.
+/// The source of an address. An operator's addresses are not checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// A user of the broker named it.
+    /// A user supplied it.
     User,
     /// The operator configured it.
     Operator,
 }
 
-/// Why there is no address to connect to.
+/// The reason why a host has no usable address.
 #[derive(Debug, Error)]
 pub enum NoAddress {
-    /// The name cannot be looked up now.
+    /// The DNS lookup failed.
     #[error("failed to resolve {host}: {error}")]
     Unresolved {
         /// The name.
         host: String,
-        /// What the system said.
+        /// The resolver's error.
         error: io::Error,
     },
     /// The name has no address.
     #[error("{0} does not resolve to any IP address")]
     Empty(String),
-    /// No address of it is allowed.
+    /// All addresses of the host are blocked.
     #[error(
         "delivery blocked: {host} resolves to {address}, {why}; an operator can allow it in delivery.allow, unless it is a port of the cluster itself"
     )]
@@ -104,21 +102,21 @@ pub enum NoAddress {
         host: String,
         /// One of its addresses.
         address: IpAddr,
-        /// The kind of address that it is.
+        /// The category of the address, such as loopback.
         why: &'static str,
     },
 }
 
-/// Checks addresses.
+/// Checks destination addresses.
 #[derive(Debug, Default)]
 pub struct Guard {
     settings: GuardSettings,
-    /// Where the cluster's members are now.
+    /// The current addresses of the cluster's members.
     members: RwLock<BTreeSet<IpAddr>>,
 }
 
 impl Guard {
-    /// With these settings.
+    /// Creates a guard.
     pub fn new(settings: GuardSettings) -> Self {
         Self {
             settings,
@@ -126,12 +124,12 @@ impl Guard {
         }
     }
 
-    /// Takes these for addresses of the cluster's nodes, beside those of the settings: members join and move.
+    /// Sets the current addresses of the cluster's members, which are protected in addition to those in the settings.
     pub fn set_members(&self, addresses: BTreeSet<IpAddr>) {
         *self.members.write().unwrap_or_else(PoisonError::into_inner) = addresses;
     }
 
-    /// The allowed addresses of a host, at most [`ADDRESSES_MAX`]. The name is looked up only here.
+    /// Resolves a host to at most [`ADDRESSES_MAX`] allowed addresses. This is the only DNS lookup.
     #[boxed]
     pub async fn resolve(
         &self,
@@ -179,7 +177,7 @@ impl Guard {
         }
     }
 
-    /// Whether a connection to an address is allowed, or why not.
+    /// Checks that a connection to an address is allowed. The error is the category of the address.
     pub fn judge(&self, host: &str, to: SocketAddr, origin: Origin) -> Result<(), &'static str> {
         if origin == Origin::Operator {
             return Ok(());
@@ -208,7 +206,7 @@ impl Guard {
 
     /// Whether an address belongs to this machine or to another node.
     fn is_own(&self, ip: IpAddr) -> bool {
-        // Only an address of this machine can be bound to.
+        // Binding succeeds only for an address of this machine.
         ip.is_loopback()
             || ip.is_unspecified()
             || self.settings.own_addresses.contains(&ip)
@@ -221,8 +219,8 @@ impl Guard {
     }
 }
 
-/// An address, and the IPv4 address that it may contain. All are checked: an IPv6 address can contain an IPv4 one in
-/// several ways, and a machine or a router on the way may translate it.
+/// Returns an address and any IPv4 address that is embedded in it. Both must be checked, because a host or a router may
+/// translate one into the other.
 fn forms(ip: IpAddr) -> Vec<IpAddr> {
     let IpAddr::V6(v6) = ip else {
         return vec![ip];
@@ -304,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn public_addresses_pass_and_special_ones_do_not() {
+    fn public_addresses_are_allowed_and_special_ones_blocked() {
         for good in [
             "1.1.1.1:80",
             "172.32.0.1:443",
@@ -354,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_is_a_setting_and_nothing_else_is_opened_by_it() {
+    fn allow_loopback_allows_only_loopback() {
         let laptop = || GuardSettings {
             allow_loopback: true,
             ..GuardSettings::default()
@@ -368,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_allows_networks_and_hosts() {
+    fn allowlist_admits_networks_and_hosts() {
         let settings = || GuardSettings {
             allow: vec![
                 "10.1.0.0/16".parse().unwrap(),
@@ -404,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clusters_own_ports_are_never_allowed() {
+    fn cluster_ports_are_always_blocked() {
         let settings = || GuardSettings {
             allow_loopback: true,
             allow: vec!["0.0.0.0/0".parse().unwrap(), "me".parse().unwrap()],
@@ -436,7 +434,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_is_looked_up_and_its_bad_addresses_are_left_out() {
+    async fn resolve_filters_blocked_addresses() {
         let guard = Guard::default();
         let refused = guard.resolve("localhost", 80, Origin::User).await;
         assert!(

@@ -1,8 +1,8 @@
-//! Tracks whether an endpoint may have a message although it has not confirmed it.
+//! Tracks whether a delivery is in doubt: the endpoint may have received the message without confirming it.
 //!
-//! That is in doubt from the first byte that is sent until the answer was read, whatever ends the attempt in between:
-//! silence, a broken connection, a node that stops. Senders report both moments here; `schedule.rs` decides what
-//! follows. The state is kept outside of the attempt's future, so that it is still there when that is dropped.
+//! A delivery is in doubt from the first byte sent until the response has been read, whether the attempt ends with a
+//! timeout, a broken connection or a shutdown. Senders report both events here, and SNS's `schedule.rs` decides when to
+//! retry. The flag is stored outside the attempt's future, so that it survives cancellation.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,17 +13,18 @@ tokio::task_local! {
     static CURRENT: Handover;
 }
 
-/// The state of one attempt.
+/// Whether one delivery attempt is in doubt.
 #[derive(Clone, Debug, Default)]
 pub struct Handover(Arc<AtomicBool>);
 
 impl Handover {
-    /// The state of the attempt that this is a part of; a new one outside of an attempt.
+    /// Returns the flag of the current attempt, or a new flag outside an attempt.
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
 
-    /// Runs a part of the attempt. A request besides the message, such as one for a token, needs a state of its own.
+    /// Runs a future with this flag as the current one. An auxiliary request, such as one for a token, needs a separate
+    /// flag.
     pub async fn during<F: Future>(&self, part: F) -> F::Output {
         CURRENT.scope(self.clone(), part).await
     }
@@ -33,7 +34,7 @@ impl Handover {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Corrects the attempt's report: a failure while the message is in doubt is `Unsure`.
+    /// Changes a retryable failure to `InDoubt` if the flag is set.
     pub fn judge(&self, mut report: Report) -> Report {
         if report.verdict == Verdict::Retry && self.is_open() {
             report.verdict = Verdict::Unsure;
@@ -42,17 +43,17 @@ impl Handover {
     }
 
     fn note(is_open: bool) {
-        // Outside of an attempt there is nothing to note.
+        // Does nothing outside an attempt.
         let _ = CURRENT.try_with(|current| current.0.store(is_open, Ordering::Relaxed));
     }
 }
 
-/// Called just before the message is sent: from now on the endpoint may have it.
+/// Marks the current delivery as in doubt. Call it just before sending the message.
 pub fn begun() {
     Handover::note(true);
 }
 
-/// Called when the endpoint has answered, or the message was never sent.
+/// Clears the flag. Call it when the endpoint has responded, or the message was never sent.
 pub fn settled() {
     Handover::note(false);
 }
@@ -62,7 +63,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_left_and_was_not_answered_is_open() {
+    async fn sent_message_without_response_is_in_doubt() {
         let failed = || Report::retry(None, "cut off");
         let handover = Handover::default();
         handover.during(async { begun() }).await;
@@ -76,7 +77,7 @@ mod tests {
         };
         handover.during(beside).await;
         assert_eq!(handover.judge(failed()), failed());
-        // Outside of an attempt nothing is noted, and nothing breaks.
+        // Outside an attempt, the call has no effect.
         begun();
         assert!(!Handover::current().is_open());
     }

@@ -12,8 +12,8 @@ pub(super) fn client_nonce() -> String {
     format!("{:016x}", rand::random::<u64>())
 }
 
-/// The value of `Authorization` for the schemes that the endpoint asks for; for basic authentication if it names none.
-/// None if it asks only for unsupported schemes.
+/// Returns the `Authorization` value for the endpoint's challenges, using basic authentication if there are none.
+/// Returns `None` if all challenges have unsupported schemes.
 pub(super) fn answer(
     headers: &HeaderMap,
     user: (&str, &str),
@@ -29,7 +29,7 @@ pub(super) fn answer(
         .iter()
         .map(|text| text.trim().split_once(' ').unwrap_or((text.trim(), "")))
         .collect();
-    // Digest is preferred, as it does not reveal the password. The first supported one of several is used.
+    // Digest is preferred, because it does not reveal the password. The first supported digest challenge is used.
     let digest = schemes
         .iter()
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("digest"))
@@ -64,7 +64,7 @@ fn digest(
         None => md5,
         Some(text) if text.eq_ignore_ascii_case("md5") => md5,
         Some(text) if text.eq_ignore_ascii_case("sha-256") => sha256,
-        // Session variants are hardly used.
+        // The `-sess` variants are rarely used.
         Some(_) => return None,
     };
     let of_user = hash(&format!("{name}:{realm}:{password}"));
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn basic_is_answered_to_basic_and_to_nothing() {
+    fn basic_auth_is_used_for_basic_or_missing_challenge() {
         let expected = Some("Basic TXVmYXNhOkNpcmNsZSBvZiBMaWZl".to_owned());
         assert_eq!(answered(&["Basic realm=\"x\""]), expected);
         assert_eq!(answered(&["basic"]), expected);
@@ -172,7 +172,7 @@ mod tests {
 
     /// The expected responses were computed by another implementation, Python's hashlib.
     #[test]
-    fn digests_are_computed() {
+    fn digest_responses_match_reference() {
         let md5 = answered(&[
             "Basic realm=\"x\"",
             "Digest realm=\"r, \\\"s\\\"\", qop=\"auth, auth-int\", nonce=\"n\", opaque=\"o\"",
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn known_hashes() {
+    fn hashes_match_known_values() {
         assert_eq!(super::md5(""), "d41d8cd98f00b204e9800998ecf8427e");
         assert!(sha256("").starts_with("e3b0c44298fc1c14"));
     }

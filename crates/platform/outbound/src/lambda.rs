@@ -1,4 +1,4 @@
-//! Invokes functions by `Invoke` at the configured endpoint.
+//! Invokes Lambda functions through the `Invoke` API of the configured endpoint.
 //!
 //! The request is not signed: emulators and self-hosted function runtimes do not require it.
 
@@ -13,7 +13,7 @@ use crate::limits::{DETAIL_BYTES_MAX, FUNCTION_ANSWER_BYTES_MAX, FUNCTION_TIME_M
 use crate::report::Report;
 use crate::sockets::{Standing, on_behalf_of};
 
-/// The error for a function that nothing can run.
+/// The error for a function that neither the cluster nor an external endpoint can run.
 pub const NO_FUNCTION_HERE: &str = "the function does not exist in this cluster, and no external Lambda endpoint is configured: start it with `levada functions run`, or set [delivery.lambda]";
 
 /// One invocation of a function.
@@ -26,7 +26,7 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    /// Invokes the function once, without waiting until it has finished.
+    /// Invokes the function once, asynchronously.
     #[boxed]
     pub async fn send(&self, client: &Client, base: &Endpoint, standing: Standing) -> Report {
         let Some(endpoint) = address(&self.function_arn, base) else {
@@ -38,10 +38,10 @@ impl Invocation {
             .map_or_else(Report::from, report)
     }
 
-    /// Invokes the function once and waits for what it answers.
+    /// Invokes the function once, synchronously, and returns its response.
     ///
     /// # Errors
-    /// It could not be invoked, or has failed; in words.
+    /// A description of the failed invocation or the function's error.
     #[boxed]
     pub async fn answer(&self, client: &Client, base: &Endpoint) -> Result<Bytes, String> {
         let endpoint = address(&self.function_arn, base).ok_or(NO_FUNCTION)?;
@@ -93,14 +93,14 @@ impl Invocation {
 
 const NO_FUNCTION: &str = "the endpoint is not the ARN of a function";
 
-/// Where a function is invoked.
+/// Returns the function's `Invoke` URL.
 fn address(arn: &str, base: &Endpoint) -> Option<Endpoint> {
     let path = path(arn)?;
     Some(base.with_path(base.path_and_query().trim_end_matches('/').to_owned() + &path))
 }
 
-/// Judges an answer. A function that is being created or changed answers 409 (`ResourceConflictException`,
-/// `SnapStartNotReadyException`), and takes a later invocation.
+/// Classifies a response. A function that is being created or updated returns 409 (`ResourceConflictException`,
+/// `SnapStartNotReadyException`), which is retryable.
 fn report(answer: Answer) -> Report {
     let report = answer.report();
     if answer.status == StatusCode::CONFLICT {
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arns_become_paths() {
+    fn function_arn_maps_to_invoke_path() {
         let arn = "arn:aws:lambda:eu-west-1:123456789012:function:my-fun_1";
         let plain = "/2015-03-31/functions/my-fun_1/invocations";
         assert_eq!(path(arn).as_deref(), Some(plain));

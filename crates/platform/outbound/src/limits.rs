@@ -1,49 +1,49 @@
-//! The limits of deliveries, with their reasons. Settings may lower those that say so; nothing raises them.
+//! Delivery limits and their rationale. Settings can lower some of them, but never raise them.
 
 use std::time::Duration;
 
-/// Time-out of one request to an endpoint, from looking up its name to the end of its answer. As at AWS.
+/// Timeout of one request, from the DNS lookup to the end of the response. The same as on AWS.
 pub const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(15);
-/// How long an attempt waits for a socket. After that it is put off, which does not count as a failure of the endpoint.
+/// Maximum wait for a socket. The attempt is then postponed, which does not count as an endpoint failure.
 pub const SOCKET_WAIT_MAX: Duration = Duration::from_secs(20);
-/// Head start of one address before the next one of the same name is tried in parallel (RFC 8305, section 5).
+/// Delay before the host's next address is tried in parallel (RFC 8305, section 5).
 pub const ADDRESS_HEAD_START: Duration = Duration::from_millis(250);
-/// Interval of pings on an HTTP/2 connection, used or idle.
+/// Ping interval of an HTTP/2 connection, whether active or idle.
 pub const PING_EVERY: Duration = Duration::from_secs(60);
-/// How long the answer to a ping may take. So a dead connection is mostly closed before a request needs it.
+/// Timeout of a ping. Pings usually close a dead connection before a request needs it.
 pub const PING_ANSWER_MAX: Duration = Duration::from_secs(10);
 /// If a pooled connection ends this soon after a request was written to it, the server had most likely closed it before
 /// the request arrived.
 pub const CROSSING_TIME_MAX: Duration = Duration::from_secs(1);
-/// Limit of the `Retry-After` that is obeyed: the longest delay that a delivery policy can have.
+/// Maximum `Retry-After` that is honored: the longest delay that a delivery policy can have.
 pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
-/// Limit of bytes read of an answer. The rest is not read, and its connection is closed.
+/// Maximum number of response bytes to read. The connection of a longer response is closed.
 pub const ANSWER_BYTES_MAX: usize = 64 * 1024;
-/// Time-out of a function whose answer is waited for. As at AWS, where records are transformed.
+/// Timeout of a synchronous function invocation. The same as for Firehose record transformation on AWS.
 pub const FUNCTION_TIME_MAX: Duration = Duration::from_secs(300);
-/// Limit of bytes of that answer, and of what the function gets.
+/// Maximum size of the request and of the response of a synchronous invocation.
 pub const FUNCTION_ANSWER_BYTES_MAX: usize = 6 * 1024 * 1024;
-/// Limit of headers in an answer. hyper itself limits their bytes, to less than 512 KiB.
+/// Maximum number of response headers. hyper limits their total size to less than 512 KiB.
 pub const ANSWER_HEADERS_MAX: usize = 64;
-/// Limit of bytes kept of an answer or an error, to be shown.
+/// Maximum bytes of a response or an error that are retained for display.
 pub const DETAIL_BYTES_MAX: usize = 512;
 
-/// Limit of attempts in flight on a node, and so of sockets in use. One account gets half of this and the next two limits.
+/// Maximum number of attempts in flight on a node, and thus of sockets in use. One account gets at most half of this
+/// and of the next two limits.
 pub const SOCKETS_MAX: usize = 512;
-/// Limit of sockets for failing endpoints: however many there are, three quarters of the sockets are left for the
-/// others.
+/// Maximum number of sockets for all failing endpoints together, which leaves three quarters for healthy ones.
 pub const SOCKETS_FAILING_MAX: usize = 128;
-/// Limit of sockets to one host.
+/// Maximum number of sockets to one host.
 pub const SOCKETS_PER_HOST_MAX: usize = 64;
 /// The slowest upload that the timeout of a transfer allows for: 128 kbit/s.
 pub const UPLOAD_BYTES_PER_SEC_MIN: usize = 16_000;
-/// Limit of idle connections that a node keeps open.
+/// Maximum number of idle connections on a node.
 pub const IDLE_MAX: usize = 128;
-/// Limit of idle connections to one origin.
+/// Maximum number of idle connections to one origin.
 pub const IDLE_PER_ORIGIN_MAX: usize = 8;
-/// How long idle connections are kept. Servers close them after 5 s (Node.js) to 75 s (nginx).
+/// Idle timeout of a pooled connection. Servers close idle connections after 5 s (Node.js) to 75 s (nginx).
 pub const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
-/// Limit of HTTP/2 connections, one for each origin and credential. Each carries many requests.
+/// Maximum number of HTTP/2 connections, one per origin and credential. Each carries many requests.
 pub const SHARED_CONNECTIONS_MAX: usize = 64;
-/// Limit of addresses of one name that are tried.
+/// Maximum number of addresses to try for one host.
 pub const ADDRESSES_MAX: usize = 8;

@@ -22,7 +22,7 @@ pub struct HttpPost {
 }
 
 impl HttpPost {
-    /// Sends the request. Credentials are sent only in a second request, if the endpoint asks for them.
+    /// Sends the request. Credentials are sent only in a second request, after a 401 response.
     #[boxed]
     pub async fn send(self, client: &Client, body: Bytes) -> Report {
         self.exchange(client, body)

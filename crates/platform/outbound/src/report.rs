@@ -6,25 +6,25 @@ use std::time::Duration;
 
 use crate::limits::DETAIL_BYTES_MAX;
 
-/// What is to be done with the message.
+/// The outcome of a delivery attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Verdict {
-    /// Delete it: the endpoint has it.
+    /// The endpoint has the message, which can be deleted.
     Delivered,
-    /// Try again by the policy: the endpoint, or the way to it, may recover. It does not have the message.
+    /// A transient failure; the endpoint does not have the message. Retry according to the policy.
     Retry,
-    /// Try again, but not at once: the endpoint may have the message without having confirmed it.
+    /// The endpoint may have the message without having confirmed it. Retry, but not immediately.
     Unsure,
-    /// Give up at once: it would be refused again.
+    /// A retry would fail in the same way, so give up immediately.
     Never,
-    /// Try again without counting this: there was no attempt.
+    /// No attempt was made. Retry without counting an attempt.
     NotTried,
 }
 
-/// What is to be done with the platform endpoint.
+/// The update that a push platform's response requires for the platform endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Fate {
-    /// Nothing.
+    /// No update.
     #[default]
     Keep,
     /// Set its `Enabled` to false: the app was uninstalled.
@@ -36,16 +36,15 @@ pub enum Fate {
 /// The result of one attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// What is to be done with the message.
+    /// The outcome for the message.
     pub verdict: Verdict,
-    /// What is to be done with the platform endpoint.
+    /// The required update of the platform endpoint.
     pub fate: Fate,
-    /// The status code of the answer, HTTP's or SMTP's.
+    /// The HTTP or SMTP status code of the response.
     pub status: Option<u16>,
-    /// How long the endpoint asks not to be called.
+    /// The delay that the endpoint requested before the next call.
     pub wait: Option<Duration>,
-    /// The text of the answer, or why there was none; at most [`DETAIL_BYTES_MAX`] bytes, without user names and
-    /// passwords in URLs.
+    /// The response text or the error, without credentials in URLs; at most [`DETAIL_BYTES_MAX`] bytes.
     pub detail: String,
 }
 
@@ -60,7 +59,7 @@ impl Report {
         Self::new(Verdict::Retry, status, detail)
     }
 
-    /// The attempt failed for good.
+    /// The attempt failed permanently.
     pub fn never(status: Option<u16>, detail: impl fmt::Display) -> Self {
         Self::new(Verdict::Never, status, detail)
     }
@@ -70,21 +69,21 @@ impl Report {
         Self::new(Verdict::NotTried, None, detail)
     }
 
-    /// Adds what is to be done with the platform endpoint.
+    /// Sets the required update of the platform endpoint.
     #[must_use]
     pub fn with_fate(mut self, fate: Fate) -> Self {
         self.fate = fate;
         self
     }
 
-    /// Adds how long the endpoint asks not to be called.
+    /// Sets the delay that the endpoint requested.
     #[must_use]
     pub fn with_wait(mut self, wait: Option<Duration>) -> Self {
         self.wait = wait;
         self
     }
 
-    /// Shortens `detail` and removes credentials from it.
+    /// Creates a report, truncating `detail` and removing credentials from it.
     pub fn new(verdict: Verdict, status: Option<u16>, detail: impl fmt::Display) -> Self {
         Self {
             verdict,
@@ -96,7 +95,7 @@ impl Report {
     }
 }
 
-/// Removes user names and passwords from the URLs in a text, which is shown and logged.
+/// Removes user names and passwords from the URLs in a text, so that it is safe to display and log.
 fn without_passwords(text: &str) -> Cow<'_, str> {
     const SCHEME_END: &str = "://";
     let mut kept = String::new();
@@ -117,7 +116,7 @@ fn without_passwords(text: &str) -> Cow<'_, str> {
     Cow::Owned(kept)
 }
 
-/// The beginning of a text, with control characters, which a log or a terminal would act upon, replaced by blanks.
+/// Truncates a text, and replaces control characters with spaces to protect logs and terminals.
 fn clipped(text: &str) -> String {
     let mut kept = String::new();
     for c in text.chars() {
@@ -135,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_passwords_of_urls_are_left_out() {
+    fn credentials_are_removed_from_urls() {
         for (text, shown) in [
             ("no URL @ all", "no URL @ all"),
             ("to http://a:b@c/d@e: no", "to http://c/d@e: no"),
@@ -151,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn details_are_short_and_tame() {
+    fn detail_is_truncated_and_sanitized() {
         let report = Report::retry(Some(500), "line\nbell\u{7}".to_owned() + &"ü".repeat(1000));
         assert!(report.detail.starts_with("line bell ü"));
         assert!((DETAIL_BYTES_MAX - 1..=DETAIL_BYTES_MAX).contains(&report.detail.len()));

@@ -16,18 +16,18 @@ tokio::task_local! {
     static ACCOUNT: AccountId;
 }
 
-/// Charges the sockets that `work` uses to `account`. All other requests share the part of one account.
+/// Charges the sockets that `work` uses to `account`. All other requests together count as one account.
 pub fn on_behalf_of<F: Future>(account: AccountId, work: F) -> impl Future<Output = F::Output> {
     ACCOUNT.scope(account, work)
 }
 
-/// Whether a subscription's endpoint answers.
+/// The health of an endpoint, based on recent attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Standing {
-    /// It answers, or was not tried yet.
+    /// The endpoint responds, or has not been tried yet.
     #[default]
     Healthy,
-    /// It failed several times in a row.
+    /// The endpoint failed several times in a row.
     Failing,
 }
 
@@ -44,7 +44,7 @@ pub struct Sockets {
     hosts: Arc<Mutex<HashMap<String, FairSemaphore>>>,
 }
 
-/// The right to use a socket, until it is dropped.
+/// A permit to use a socket, which is released on drop.
 #[derive(Debug)]
 pub struct Permit {
     _permits: (Option<FairPermit>, FairPermit, FairPermit),
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_account_leaves_half_of_each_limit_to_others() {
+    async fn one_account_gets_at_most_half_of_each_limit() {
         for (hosts, standing, limit) in [
             (1, Standing::Healthy, SOCKETS_PER_HOST_MAX),
             (usize::MAX, Standing::Failing, SOCKETS_FAILING_MAX),

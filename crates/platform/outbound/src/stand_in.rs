@@ -1,4 +1,4 @@
-//! Mock servers for tests: they record requests, and answer as the test says.
+//! Mock servers for tests, which record requests and return scripted responses.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ use levada_outbound::{Guard, GuardSettings};
 /// A recorded request.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
-    /// The number of its connection, of which the first is 1.
+    /// The 1-based number of the request's connection.
     pub(crate) connection: usize,
     pub(crate) method: String,
     pub(crate) uri: String,
@@ -45,16 +45,16 @@ impl Seen {
     }
 }
 
-/// What the server answers.
+/// A scripted response.
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     /// A status, headers and a body.
     Whole(u16, Vec<(&'static str, String)>, String),
-    /// No answer, ever.
+    /// Never responds.
     Hang,
-    /// A 200 whose body has no end.
+    /// A 200 with an infinite body.
     Endless,
-    /// A 200 whose body begins and then stalls.
+    /// A 200 whose body stalls after the first byte.
     Stalled,
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct StandIn {
 
 type Answer = Arc<dyn Fn(&Seen) -> Reply + Send + Sync>;
 
-/// The version of HTTP that the server speaks.
+/// The server's HTTP version.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Speaks {
     Http1,
@@ -143,7 +143,7 @@ impl StandIn {
         format!("http://{}{path}", self.address)
     }
 
-    /// A URL with the name that is in the certificates.
+    /// Returns a URL with the host name that the certificates are issued for.
     pub(crate) fn tls_url(&self, path: &str) -> String {
         format!("https://localhost:{}{path}", self.address.port())
     }
@@ -302,7 +302,7 @@ pub(crate) fn client(trusted: &[&Identity]) -> Client {
     guarded(trusted, settings, Duration::from_secs(10))
 }
 
-/// Such a client with a short time-out.
+/// A client that may connect to loopback addresses and has a short timeout.
 pub(crate) fn hasty_client() -> Client {
     let settings = GuardSettings {
         allow_loopback: true,

@@ -1,4 +1,4 @@
-//! Makes connections: to an address that the guard admits, with TLS and the HTTP handshake.
+//! Opens connections to addresses that the guard allows, including the TLS and HTTP handshakes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,15 +21,15 @@ use super::{Call, Endpoint};
 use crate::guard::{Guard, NoAddress, Origin};
 use crate::limits::{ADDRESS_HEAD_START, ANSWER_HEADERS_MAX, PING_ANSWER_MAX, PING_EVERY};
 
-/// The root certificates by which servers are trusted.
+/// The root certificates for verifying servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Roots {
-    /// The platform's.
+    /// The system's root certificates.
     #[default]
     Platform,
-    /// Only these.
+    /// Only these certificates.
     Only(Vec<CertificateDer<'static>>),
-    /// The platform's and these.
+    /// The system's root certificates and these.
     PlatformAnd(Vec<CertificateDer<'static>>),
 }
 
@@ -39,50 +39,50 @@ pub enum TlsSettingsError {
     /// A root certificate is invalid.
     #[error("invalid CA certificate: {0}")]
     BadRoot(rustls::Error),
-    /// The certificate and the key do not belong together, or are of an unknown kind.
+    /// The certificate and the key do not match, or have an unsupported type.
     #[error("invalid client certificate or private key: {0}")]
     BadIdentity(rustls::Error),
-    /// No TLS version is available. It can't happen with the versions that are compiled in.
+    /// No TLS version is available. This cannot happen with the versions that are compiled in.
     #[error("failed to configure TLS: {0}")]
     Unusable(rustls::Error),
 }
 
-/// Why there is no connection.
+/// A failure to connect.
 #[derive(Debug, Error)]
 pub enum ConnectError {
     /// The host has no allowed address.
     #[error(transparent)]
     NoAddress(#[from] NoAddress),
-    /// The host's name can't be in a certificate.
+    /// The host is not a valid TLS server name.
     #[error("{host} is not a valid TLS server name: {error}")]
     BadName {
         /// The name.
         host: String,
-        /// What is wrong with it.
+        /// The cause.
         error: InvalidDnsNameError,
     },
-    /// No server answers at the address.
+    /// The TCP connection failed.
     #[error("cannot connect to {host} at {address}: {error}")]
     Unreachable {
         /// The host.
         host: String,
         /// The last address that was tried.
         address: SocketAddr,
-        /// What the system said.
+        /// The I/O error.
         error: io::Error,
     },
-    /// TLS failed, as with a certificate that is not trusted.
+    /// The TLS handshake failed, for example because the certificate is not trusted.
     #[error("TLS handshake with {host} failed: {error}")]
     Tls {
         /// The host.
         host: String,
-        /// What was wrong.
+        /// The cause.
         error: io::Error,
     },
-    /// No server answers at any address in time.
+    /// No address accepted a connection in time.
     #[error("timed out connecting to {0}")]
     TimedOut(String),
-    /// HTTP/2 is needed, and the server does not speak it.
+    /// The server does not support HTTP/2, which the request requires.
     #[error("{0} does not support HTTP/2")]
     NoHttp2(String),
     /// The HTTP handshake failed.
@@ -90,14 +90,13 @@ pub enum ConnectError {
     Http {
         /// The host.
         host: String,
-        /// What was wrong.
+        /// The cause.
         error: hyper::Error,
     },
 }
 
 impl ConnectError {
-    /// Whether a later attempt would fail in the same way. Not so for certificates, which may be renewed, and names,
-    /// which may be corrected.
+    /// Whether the error is permanent. Certificate and DNS errors are not, because they can be fixed.
     pub fn is_final(&self) -> bool {
         matches!(
             self,
@@ -106,7 +105,7 @@ impl ConnectError {
     }
 }
 
-/// Makes connections.
+/// Opens connections.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
     roots: Arc<RootCertStore>,
@@ -156,7 +155,7 @@ impl Connector {
         })
     }
 
-    /// TLS that agrees on no protocol above it.
+    /// Returns a TLS connector without ALPN.
     pub(super) fn plain_tls(&self) -> TlsConnector {
         let mut config = (*self.http1).clone();
         config.alpn_protocols.clear();
@@ -176,7 +175,7 @@ impl Connector {
         handshake_http1(call, stream).await
     }
 
-    /// Opens an HTTP/2 connection. Without TLS it assumes that the server speaks HTTP/2.
+    /// Opens an HTTP/2 connection. Without TLS, it assumes prior knowledge of HTTP/2 support.
     pub(super) async fn http2(
         &self,
         call: &Call<'_>,
@@ -226,7 +225,7 @@ fn store(roots: &Roots) -> Result<RootCertStore, TlsSettingsError> {
         for error in &found.errors {
             tracing::warn!(%error, "failed to load some of the system's CA certificates");
         }
-        // Some of the platform's certificates may be unusable for rustls; the others are used.
+        // Skips system certificates that rustls cannot parse.
         let (taken, _) = store.add_parsable_certificates(found.certs);
         if taken == 0 && given.is_empty() {
             tracing::warn!(
@@ -240,7 +239,7 @@ fn store(roots: &Roots) -> Result<RootCertStore, TlsSettingsError> {
     Ok(store)
 }
 
-/// Connects to one of the host's addresses. Only addresses that the guard has admitted are tried.
+/// Connects to one of the host's addresses. Only addresses that the guard allows are tried.
 pub(super) async fn connect(
     endpoint: &Endpoint,
     origin: Origin,
@@ -259,14 +258,13 @@ pub(super) async fn connect(
             None => NoAddress::Empty(host).into(),
         }
     })?;
-    // Requests are written in one piece, so there is nothing to wait for. If the option can't be set, they are only
-    // slower.
+    // Each request is written in full, so Nagle's algorithm only adds latency. A failure to disable it is harmless.
     let _ = stream.set_nodelay(true);
     Ok(stream)
 }
 
-/// Orders addresses with the two IP families alternating, beginning with the first address's: if one family does not
-/// work, the other is tried next.
+/// Interleaves IPv4 and IPv6 addresses, starting with the family of the first, so that a broken family does not delay
+/// the other.
 fn alternating(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let is_v6_first = addresses.first().is_some_and(SocketAddr::is_ipv6);
     let (first, second): (Vec<_>, Vec<_>) = addresses
@@ -283,9 +281,9 @@ fn alternating(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     }
 }
 
-/// Connects to several addresses in parallel and returns the first connection (RFC 8305). Each attempt begins a moment
-/// after the one before, or when that fails. Otherwise an address that does not answer would use up the whole time.
-/// Returns the last error if all fail.
+/// Connects to several addresses in parallel and returns the first connection (RFC 8305). Each attempt starts shortly
+/// after the previous one, or when that one fails, so an unresponsive address cannot use up the whole timeout. Returns
+/// the last error if all fail.
 async fn race(addresses: Vec<SocketAddr>) -> Result<TcpStream, Option<(SocketAddr, io::Error)>> {
     let mut waiting = addresses.into_iter();
     let mut tries = JoinSet::new();
@@ -370,7 +368,7 @@ mod tests {
     use bytes::Bytes;
     use http::{HeaderMap, Method};
 
-    /// An address whose backlog is full: new connections are neither accepted nor refused.
+    /// Returns an address with a full listen backlog, so that new connections hang.
     async fn full() -> (SocketAddr, Vec<TcpStream>, tokio::net::TcpListener) {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -385,7 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_that_is_silent_keeps_nobody_from_the_next() {
+    async fn unresponsive_address_does_not_block_the_next() {
         let (silent, _held, _full) = full().await;
         let alive = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let alive_at = alive.local_addr().unwrap();
@@ -404,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn families_take_turns() {
+    fn address_families_alternate() {
         let parse = |texts: &[&str]| -> Vec<SocketAddr> {
             texts.iter().map(|text| text.parse().unwrap()).collect()
         };
@@ -416,7 +414,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_answers_no_ping_ends() {
+    async fn connection_closes_when_ping_times_out() {
         let endpoint = Endpoint::parse("http://example.com/").unwrap();
         let call = Call {
             endpoint: &endpoint,

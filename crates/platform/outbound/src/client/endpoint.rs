@@ -1,4 +1,4 @@
-//! A parsed URL that requests go to.
+//! A parsed HTTP URL.
 
 use std::fmt;
 
@@ -6,12 +6,12 @@ use http::Uri;
 use percent_encoding::percent_decode_str;
 use thiserror::Error;
 
-/// A text that is not an HTTP URL.
+/// The error for text that is not an HTTP URL.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("expected an http:// or https:// URL with a host")]
 pub struct BadUrl;
 
-/// A URL of `http` or `https`.
+/// An `http` or `https` URL.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Endpoint {
     is_tls: bool,
@@ -21,7 +21,7 @@ pub struct Endpoint {
     user: Option<(String, String)>,
 }
 
-/// Without user name and password, as it is logged.
+/// Omits the user name and password, so that it is safe to log.
 impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.without_user())
@@ -62,7 +62,7 @@ impl Endpoint {
         })
     }
 
-    /// The same host with another path, which begins with a slash.
+    /// Returns the same host with another path, which must start with a slash.
     #[must_use]
     pub fn with_path(&self, path_and_query: impl Into<String>) -> Self {
         Self {
@@ -86,12 +86,12 @@ impl Endpoint {
         self.port
     }
 
-    /// Path and query, as a request line has them.
+    /// The path and query, as in a request line.
     pub fn path_and_query(&self) -> &str {
         &self.path_and_query
     }
 
-    /// User name and password, if it has them.
+    /// The user name and password, if present.
     pub fn user(&self) -> Option<(&str, &str)> {
         let (name, password) = self.user.as_ref()?;
         Some((name, password))
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_taken_apart() {
+    fn url_components_are_parsed() {
         let plain = Endpoint::parse("http://Example.com").unwrap();
         assert_eq!(plain.without_user(), "http://example.com/");
         assert_eq!((plain.port(), plain.is_tls()), (80, false));

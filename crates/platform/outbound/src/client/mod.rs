@@ -1,9 +1,8 @@
-//! HTTP requests to endpoints: only to addresses that the guard admits, within limits of sockets, time and length, and
-//! without following redirects.
+//! The HTTP client. It connects only to addresses that the guard allows, limits sockets, time and response size, and
+//! does not follow redirects.
 //!
-//! It uses hyper's connections without hyper's client, which would look names up by itself. A connection is kept for
-//! later requests to the same origin; requests to users' endpoints never use one that was made to an operator's
-//! address.
+//! It uses hyper's connections directly, because hyper's client would do its own DNS lookups. Connections are pooled
+//! per origin. A request to a user's endpoint never reuses a connection that was opened for an operator's address.
 
 mod connect;
 mod endpoint;
@@ -58,12 +57,12 @@ pub struct Call<'a> {
     pub endpoint: &'a Endpoint,
     /// Whether the URL comes from a user or the operator.
     pub origin: Origin,
-    /// Whether the endpoint has answered lately.
+    /// Whether the endpoint has been failing recently.
     pub standing: Standing,
     /// The version of HTTP.
     pub version: Version,
-    /// For servers that tie an HTTP/2 connection to one client identity: that identity. Connections of other identities
-    /// are not used.
+    /// The client identity, for servers that tie an HTTP/2 connection to one. Connections are not shared between
+    /// identities.
     pub party: Option<[u8; 32]>,
     /// The method, such as POST.
     pub method: Method,
@@ -73,27 +72,27 @@ pub struct Call<'a> {
     pub body: Bytes,
 }
 
-/// The answer to a request.
+/// The response to a [`Call`].
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The status.
     pub status: StatusCode,
     /// The headers.
     pub headers: HeaderMap,
-    /// The body, or its first bytes: [`ANSWER_BYTES_MAX`], if the caller wants no more.
+    /// The body, truncated to the caller's limit, which defaults to [`ANSWER_BYTES_MAX`].
     pub body: Bytes,
     /// When the response arrived.
     pub received_at: SystemTime,
 }
 
 impl Answer {
-    /// The body as text, to be shown.
+    /// The body as text, for display.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// Judges the status by AWS's rules: 2xx is delivered; 429, 5xx and 1xx are tried again; everything else
-    /// (redirects, and errors of the request) would be answered the same way again.
+    /// Classifies the status by AWS's rules: 2xx is delivered; 429, 5xx and 1xx are retried; redirects and other client
+    /// errors are permanent failures.
     pub fn report(&self) -> Report {
         let status = Some(self.status.as_u16());
         if self.status.is_success() {
@@ -118,7 +117,7 @@ impl Answer {
         Report::never(status, self.text())
     }
 
-    /// Whether `Retry-After` is negative, with which an API destination asks for no further attempt.
+    /// Whether `Retry-After` is negative, which is how an API destination stops further attempts.
     pub fn has_negative_retry_after(&self) -> bool {
         let value = self.headers.get(header::RETRY_AFTER);
         value
@@ -126,7 +125,7 @@ impl Answer {
             .is_some_and(|secs: f64| secs < 0.0)
     }
 
-    /// How long the endpoint asks not to be called (RFC 9110, section 10.2.3), at most [`RETRY_AFTER_MAX`].
+    /// The `Retry-After` delay (RFC 9110, section 10.2.3), capped at [`RETRY_AFTER_MAX`].
     pub fn retry_after(&self) -> Option<Duration> {
         let value = self.headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
         let wait = match value.parse::<u64>() {
@@ -141,16 +140,16 @@ impl Answer {
     }
 }
 
-/// Why there is no answer.
+/// A request that failed without a response.
 #[derive(Debug, Error)]
 pub enum CallError {
     /// Too many requests are in flight.
     #[error(transparent)]
     NoSocket(#[from] NoSocket),
-    /// No connection could be made.
+    /// The connection could not be opened.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The answer took too long.
+    /// The response timed out.
     #[error("{host} did not respond within {limit_secs} s")]
     TimedOut {
         /// The host.
@@ -158,12 +157,12 @@ pub enum CallError {
         /// The limit, in seconds.
         limit_secs: f32,
     },
-    /// The connection ended, or the answer is not HTTP.
+    /// The connection closed, or the response is not valid HTTP.
     #[error("{host}: {error}")]
     Broken {
         /// The host.
         host: String,
-        /// What was wrong.
+        /// The cause.
         error: hyper::Error,
     },
     /// The request has an invalid header or path.
@@ -182,12 +181,12 @@ impl From<CallError> for Report {
     }
 }
 
-/// How requests are made.
+/// The settings of a [`Client`].
 #[derive(Clone, Debug, Default)]
 pub struct ClientSettings {
-    /// The root certificates by which servers are trusted.
+    /// The root certificates for verifying servers.
     pub roots: Roots,
-    /// Time-out of a request; at most [`ATTEMPT_TIME_MAX`], which is also the default.
+    /// The request timeout; at most [`ATTEMPT_TIME_MAX`], which is also the default.
     pub attempt_time: Option<Duration>,
 }
 
@@ -197,7 +196,7 @@ pub trait Transport: std::fmt::Debug + Send + Sync {
     fn send<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<Answer, CallError>>;
 }
 
-/// Makes requests. Cloned freely.
+/// An HTTP client. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Client(Arc<Inner>, Option<Arc<dyn Transport>>);
 
@@ -212,7 +211,8 @@ struct Inner {
 }
 
 impl Client {
-    /// Reads the platform's root certificates, which blocks: not for a thread that serves requests.
+    /// Creates a client. This blocks while it reads the system's root certificates, so do not call it on a runtime
+    /// thread.
     pub fn new(
         settings: &ClientSettings,
         guard: Arc<Guard>,
@@ -240,7 +240,7 @@ impl Client {
         Self(self.0, Some(transport))
     }
 
-    /// A client that authenticates with a certificate. It shares this one's limits, but none of its connections.
+    /// Returns a client that authenticates with a certificate. It shares this client's limits, but not its connections.
     pub fn with_identity(
         &self,
         chain: Vec<CertificateDer<'static>>,
@@ -274,17 +274,17 @@ impl Client {
             .now()
     }
 
-    /// The sockets that it uses.
+    /// The client's socket limits.
     pub fn sockets(&self) -> &Sockets {
         &self.0.sockets
     }
 
-    /// Time-out of a request.
+    /// The request timeout.
     pub fn attempt_time(&self) -> Duration {
         self.0.attempt_time
     }
 
-    /// Connects to the host and port of a URL, for another protocol than HTTP.
+    /// Opens a TCP connection to the host and port of a URL, for protocols other than HTTP.
     #[boxed]
     pub async fn dial(
         &self,
@@ -296,19 +296,20 @@ impl Client {
         connected.unwrap_or_else(|_| Err(ConnectError::TimedOut(endpoint.host().to_owned())))
     }
 
-    /// TLS for such a connection, with the same trust.
+    /// Returns a TLS connector for connections from [`Self::dial`], with the same root certificates.
     pub fn tls(&self) -> TlsConnector {
         self.0.connector.plain_tls()
     }
 
-    /// Sends a request and reads its answer. Dropping the future closes the connection.
+    /// Sends a request and reads its response. Dropping the future closes the connection.
     #[boxed]
     pub async fn call<'a>(&'a self, call: Call<'a>) -> Result<Answer, CallError> {
         let time = self.0.attempt_time;
         self.call_within(call, time, ANSWER_BYTES_MAX).await
     }
 
-    /// The same with other limits of time and of the answer, for programs that work on what they get.
+    /// Like [`Self::call`], with a custom timeout and response size limit, for endpoints that process the request
+    /// synchronously.
     #[boxed]
     pub async fn call_within<'a>(
         &'a self,
@@ -391,7 +392,7 @@ impl Client {
         (answer, download): (Response<Incoming>, &Download),
     ) -> Result<Answer, CallError> {
         let (answer, is_whole) = read(call, answer, download, self.now()).await?;
-        // A connection whose answer was not read to the end can't be used again.
+        // A connection cannot be reused unless its response was read completely.
         if is_whole {
             self.0.pool.put(key, open);
         }
@@ -405,7 +406,7 @@ impl Client {
     ) -> Result<Answer, CallError> {
         let key = Key::of(call);
         if let Some(shared) = self.0.pool.shared(&key) {
-            // If no answer comes, for whatever reason, the next request uses another connection.
+            // If no response arrives, for any reason, the next request uses another connection.
             let unproven = self.0.pool.unproven(&key, &shared);
             let mut sender = shared.sender.clone();
             if sender.ready().await.is_ok() {
@@ -435,7 +436,7 @@ impl Client {
     }
 }
 
-/// The reading of a response body.
+/// The size limit and progress of a response body.
 struct Download {
     bytes_max: usize,
     /// Set whenever bytes arrive.
@@ -460,7 +461,7 @@ fn timed_out(call: &Call<'_>, limit: Duration) -> CallError {
 
 type Unsent = TrySendError<Request<Full<Bytes>>>;
 
-/// Sends a request, and notes that from then on the endpoint may have the message.
+/// Sends a request, and marks the delivery as in doubt unless the request was never written.
 async fn sent(
     sending: impl Future<Output = Result<Response<Incoming>, Unsent>>,
 ) -> Result<Response<Incoming>, Unsent> {
@@ -476,7 +477,7 @@ async fn sent(
 }
 
 /// Whether the server had closed a pooled connection before the request arrived: the request was never written, or the
-/// connection ended right after it. That is no failure of the endpoint, and the request is sent on a new connection.
+/// connection closed right after it. This is not an endpoint failure, and the request is resent on a new connection.
 fn has_crossed(error: &Unsent, begun: Instant) -> bool {
     error.message().is_some() || begun.elapsed() < CROSSING_TIME_MAX
 }
@@ -507,7 +508,7 @@ fn request(call: &Call<'_>) -> Result<Request<Full<Bytes>>, http::Error> {
     Ok(request)
 }
 
-/// The answer, and whether its body was read to the end.
+/// Reads the response, and returns whether its body was read completely.
 async fn read(
     call: &Call<'_>,
     answer: Response<Incoming>,

@@ -1,7 +1,7 @@
-//! Open connections that are kept for later requests.
+//! The connection pool.
 //!
-//! Connections that were idle for too long are closed when the next request looks for one; if there is none, the server
-//! closes them.
+//! Expired idle connections are closed when the next request uses the pool. If no request comes, the server closes
+//! them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,8 +30,8 @@ pub(super) struct Http2Connection {
     pub(super) _task: AbortOnDropHandle<()>,
 }
 
-/// Identifies the requests that a connection can serve. The origin is part of it, as an operator's address was not
-/// checked.
+/// Identifies the requests that a connection can serve. It includes the `Origin`, because an operator's address is not
+/// checked by the guard.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Key {
     is_tls: bool,
@@ -66,8 +66,8 @@ struct Kept {
     used: Instant,
 }
 
-/// Guards a connection while a request waits for its answer. Unless the answer comes, the connection is removed from
-/// the pool on drop: otherwise all later requests would go to a dead connection, too.
+/// Guards a connection while a request waits for its response. Unless it is confirmed, dropping the guard evicts the
+/// connection, so that later requests do not use a dead one.
 #[derive(Debug)]
 pub(super) struct Unproven<'a> {
     pool: &'a Pool,
@@ -77,7 +77,7 @@ pub(super) struct Unproven<'a> {
 }
 
 impl Unproven<'_> {
-    /// The answer came.
+    /// Confirms that the response arrived, so the connection stays in the pool.
     pub(super) fn keep(mut self) {
         self.is_good = true;
     }
@@ -116,7 +116,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Pool {
-    /// An idle connection that seems to be open: the one that was used last.
+    /// Takes the most recently used idle connection that appears to be open.
     pub(super) fn take(&self, key: &Key) -> Option<Http1Connection> {
         let mut idle = lock(&self.idle);
         idle.sweep();
@@ -125,7 +125,7 @@ impl Pool {
         Some(open)
     }
 
-    /// Keeps an idle connection, if there is room.
+    /// Returns an idle connection to the pool, unless the pool is full.
     pub(super) fn put(&self, key: Key, open: Http1Connection) {
         let mut idle = lock(&self.idle);
         idle.sweep();
@@ -139,7 +139,7 @@ impl Pool {
         }
     }
 
-    /// The HTTP/2 connection for such requests, if it seems to be open.
+    /// Returns the HTTP/2 connection for `key`, if it appears to be open.
     pub(super) fn shared(&self, key: &Key) -> Option<Arc<Http2Connection>> {
         let mut shared = lock(&self.shared);
         let kept = shared.get_mut(key)?;
@@ -151,7 +151,7 @@ impl Pool {
         Some(Arc::clone(&kept.shared))
     }
 
-    /// Keeps an HTTP/2 connection. If there are too many, the least recently used one is removed, and closed after its
+    /// Adds an HTTP/2 connection. If the pool is full, the least recently used one is evicted, and closes after its
     /// last request.
     pub(super) fn share(&self, key: Key, opened: Arc<Http2Connection>) {
         let mut shared = lock(&self.shared);

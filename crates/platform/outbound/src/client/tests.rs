@@ -1,10 +1,10 @@
-//! Tests which HTTP/2 connections are used again, and for which identity.
+//! Tests the reuse of HTTP/2 connections.
 
 use super::*;
 use crate::limits::SHARED_CONNECTIONS_MAX;
 use crate::stand_in::{Reply, StandIn, client, hasty_client};
 
-/// Makes a request of one party. Returns its status, or why there is none.
+/// Sends a request as the given identity, and returns its status.
 async fn ask(client: &Client, url: &str, party: usize) -> Result<StatusCode, CallError> {
     let endpoint = Endpoint::parse(url).unwrap();
     let mut name = [0; 32];
@@ -23,7 +23,7 @@ async fn ask(client: &Client, url: &str, party: usize) -> Result<StatusCode, Cal
 }
 
 #[tokio::test]
-async fn a_connection_that_owes_an_answer_is_not_used_again() {
+async fn connection_with_timed_out_request_is_not_reused() {
     let server = StandIn::plain_http2(|seen| match seen.uri.ends_with("/hang") {
         true => Reply::Hang,
         false => Reply::status(200),
@@ -38,12 +38,12 @@ async fn a_connection_that_owes_an_answer_is_not_used_again() {
 }
 
 #[tokio::test]
-async fn each_party_has_a_connection_and_the_one_used_longest_ago_makes_room() {
+async fn each_identity_has_a_connection_and_lru_is_evicted() {
     let server = StandIn::plain_http2(|_| Reply::status(200)).await;
     let (client, url) = (client(&[]), server.url("/"));
     for party in 0..=SHARED_CONNECTIONS_MAX {
         ask(&client, &url, party).await.unwrap();
-        // Party 0 keeps its connection, as it uses it all the time.
+        // Identity 0 is used constantly, so its connection is never evicted.
         ask(&client, &url, 0).await.unwrap();
     }
     let all = SHARED_CONNECTIONS_MAX + 1;

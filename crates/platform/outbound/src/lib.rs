@@ -2,7 +2,7 @@
 //!
 //! See `docs/internals/adr/0032-delivery.md`.
 
-// SNS's tests also compile `stand_in`, so it refers to this crate by name.
+// SNS's tests also compile `mock_server`, so it refers to this crate by name.
 #[cfg(test)]
 extern crate self as levada_outbound;
 
@@ -13,12 +13,12 @@ pub mod handover;
 mod http_auth;
 mod lambda;
 pub mod limits;
+#[cfg(test)]
+#[allow(dead_code, reason = "SNS's tests use the rest")]
+mod mock_server;
 mod post;
 mod report;
 mod sockets;
-#[cfg(test)]
-#[allow(dead_code, reason = "SNS's tests use the rest")]
-mod stand_in;
 
 pub use self::client::{
     Answer, BadUrl, Call, CallError, Client, ClientSettings, ConnectError, Endpoint, Roots,

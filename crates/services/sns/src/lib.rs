@@ -44,5 +44,5 @@ pub use signer::MessageSigner;
 
 #[cfg(test)]
 #[allow(dead_code, reason = "the tests of the HTTP client use the rest")]
-#[path = "../../../platform/outbound/src/stand_in.rs"]
-mod stand_in;
+#[path = "../../../platform/outbound/src/mock_server.rs"]
+mod mock_server;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::limits::SHARED_CONNECTIONS_MAX;
-use crate::stand_in::{Reply, StandIn, client, hasty_client};
+use crate::mock_server::{Reply, StandIn, client, hasty_client};
 
 /// Sends a request as the given identity, and returns its status.
 async fn ask(client: &Client, url: &str, party: usize) -> Result<StatusCode, CallError> {

@@ -92,7 +92,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::stand_in::{Reply, StandIn, client, hasty_client};
+    use crate::mock_server::{Reply, StandIn, client, hasty_client};
     use crate::transport::email::Mail;
     use crate::transport::push::PushAddresses;
     use levada_outbound::NO_FUNCTION_HERE;

@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::limits::MAIL_END_MAX;
-use crate::stand_in::{Identity, Speaks};
+use crate::mock_server::{Identity, Speaks};
 use levada_outbound::Verdict;
 use levada_outbound::handover::Handover;
 

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::stand_in::{Identity, Reply, Speaks, StandIn, client, guarded, hasty_client};
+use crate::mock_server::{Identity, Reply, Speaks, StandIn, client, guarded, hasty_client};
 
 impl Post {
     async fn send(&self, client: &Client, standing: Standing) -> Report {

@@ -13,7 +13,7 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::*;
 use crate::codec::MessageAttributeValue;
-use crate::stand_in::{Identity, Reply, Seen, Speaks, StandIn, client};
+use crate::mock_server::{Identity, Reply, Seen, Speaks, StandIn, client};
 
 fn message(platform: &str, credentials: PushCredentials, text: PushText) -> PushMessage {
     PushMessage {

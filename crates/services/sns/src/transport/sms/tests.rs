@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::stand_in::{Reply, StandIn, client};
+use crate::mock_server::{Reply, StandIn, client};
 use levada_outbound::Verdict;
 
 fn message() -> TextMessage {

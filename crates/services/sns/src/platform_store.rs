@@ -24,13 +24,13 @@ pub(crate) const TOKEN: &str = "Token";
 /// A platform endpoint with the data that a push delivery needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PlatformEndpoint {
-    /// Its ARN.
+    /// The endpoint's ARN.
     pub(crate) arn: PlatformEndpointArn,
     /// The device token.
     pub(crate) token: String,
     /// Whether both it and its application are enabled.
     pub(crate) is_enabled: bool,
-    /// Its application's attributes, credentials among them.
+    /// The application's attributes, including credentials.
     pub(crate) application: BTreeMap<String, String>,
 }
 
@@ -101,7 +101,7 @@ async fn get(broker: &Broker, kind: &str, name: &str) -> Result<Option<Attribute
 /// The result of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Changed {
-    /// It was stored.
+    /// The change was stored.
     Done,
     /// Nothing had to be changed.
     Same,

@@ -18,7 +18,7 @@ pub trait MessageSigner: std::fmt::Debug + Send + Sync {
 /// A signature.
 #[derive(Clone, Debug)]
 pub(crate) struct Signed {
-    /// Its version: 1 or 2.
+    /// The signature version: 1 or 2.
     pub(crate) version: u8,
     /// The signature in base64.
     pub(crate) signature: String,

@@ -78,7 +78,7 @@ pub(super) struct Claim {
 /// Where a subscription's undeliverable messages go.
 enum DeadLetterQueue {
     NotConfigured,
-    /// It does not exist, or does not accept the topic's messages.
+    /// The queue does not exist, or its policy denies the topic.
     Unavailable(QueueName),
     Available(Arc<Queue>),
 }

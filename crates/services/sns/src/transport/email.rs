@@ -68,7 +68,7 @@ pub enum MailSettingsError {
     Tls(lettre::transport::smtp::Error),
 }
 
-/// A mail to one subscriber.
+/// An email to one subscriber.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mail {
     /// The subscription's endpoint.
@@ -143,7 +143,7 @@ impl Mail {
     }
 }
 
-/// Sends mails.
+/// Sends emails.
 #[derive(Clone)]
 pub struct Mailer {
     server: Server,

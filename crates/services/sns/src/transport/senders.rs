@@ -15,7 +15,7 @@ use crate::transport::sms::{SmsGateway, TextMessage};
 pub(crate) enum Outbound {
     /// A request to an HTTP endpoint.
     Http(Post),
-    /// A mail.
+    /// An email.
     Mail(Mail),
     /// An SMS message.
     Sms(TextMessage),
@@ -25,7 +25,7 @@ pub(crate) enum Outbound {
     Lambda(Invocation),
     /// A record for a delivery stream.
     Firehose {
-        /// Its content.
+        /// The record's data.
         data: Bytes,
     },
 }

@@ -87,10 +87,10 @@ pub enum SmsEncoding {
     Ucs2,
 }
 
-/// The segments that a text takes over the air.
+/// The encoding and number of segments of an SMS message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segments {
-    /// Its encoding.
+    /// The encoding.
     pub encoding: SmsEncoding,
     /// The number of segments.
     pub count: usize,

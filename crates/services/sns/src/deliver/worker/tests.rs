@@ -441,7 +441,7 @@ impl Transport for Silent {
 
     async fn deliver(&self, message: &u64, _: Standing) -> Report {
         if *message == 0 {
-            // It is still connecting.
+            // This attempt is still connecting, so it is not in doubt.
             return std::future::pending().await;
         }
         handover::begun();

@@ -1,4 +1,4 @@
-//! Encodes a mail: headers and a text, in ASCII (RFC 5322, 2045, 2047).
+//! Encodes an email's headers and body in ASCII (RFC 5322, 2045, 2047).
 //!
 //! The email has a single plain text body. User-supplied values (subject, names) are encoded to prevent header
 //! injection.

@@ -6,7 +6,7 @@ use levada_outbound::{CallError, Endpoint, HttpPost, Report, Standing};
 
 /// AWS's user agent, which some firewalls require.
 const USER_AGENT: &str = "Amazon Simple Notification Service Agent";
-/// The content type of AWS's documents.
+/// The content type of confirmation messages.
 const DOCUMENT: &str = "text/plain; charset=UTF-8";
 
 /// The value of `x-amz-sns-message-type`.

@@ -105,7 +105,7 @@ impl PushText {
 pub struct PushMessage {
     /// The platform, such as `GCM`.
     pub platform: String,
-    /// Its application's credentials.
+    /// The platform application's credentials.
     pub credentials: Arc<PushCredentials>,
     /// The endpoint's `Token`.
     pub token: String,
@@ -194,7 +194,7 @@ impl Push {
     }
 }
 
-/// The document that apps on Google's and Amazon's platforms get for a plain text.
+/// Builds the FCM or ADM payload for a plain text.
 fn plain_data(text: &str) -> Value {
     json!({"data": {"default": text}})
 }

@@ -1,6 +1,6 @@
-//! Streams, their shards, and what is kept in each.
+//! Admin views of streams, their shards and the data that each shard retains.
 //!
-//! A figure of a shard whose leader did not answer is null.
+//! A shard's statistics are null if its leader did not respond.
 
 mod search;
 pub(crate) mod topology;
@@ -103,7 +103,8 @@ fn summary(stream: &Stream) -> model::Stream {
     }
 }
 
-/// What a shard keeps. Its bytes are taken to be in proportion to its records: it is not counted what expires.
+/// A shard's retained records and bytes. Expired bytes are not tracked, so the bytes are estimated in proportion to the
+/// records.
 fn kept(ends: Option<&ShardEnds>, at_ms: u64) -> model::Shard {
     let records = ends.map(|ends| ends.next.saturating_sub(ends.horizon));
     let bytes = ends.and_then(|ends| {
@@ -120,12 +121,12 @@ fn kept(ends: Option<&ShardEnds>, at_ms: u64) -> model::Shard {
     }
 }
 
-/// A shard as AWS names it.
+/// Formats a shard number as an AWS shard ID.
 fn name_of(number: u32) -> String {
     format!("shardId-{number:012}")
 }
 
-/// A state as AWS names it.
+/// Converts a stored status to AWS's name.
 fn status(name: &str) -> &str {
     name.trim_start_matches("STREAM_STATUS_")
 }
@@ -135,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_told_in_proportion() {
+    fn retained_bytes_are_estimated_in_proportion_to_records() {
         let ends = ShardEnds {
             horizon: 61,
             next: 101,

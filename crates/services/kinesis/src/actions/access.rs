@@ -1,5 +1,5 @@
-//! Access of other accounts to a stream, a consumer or a queue on a stream: what its policy allows, of the actions that
-//! AWS lets such a policy allow.
+//! Cross-account access to streams, consumers and stream queues. A resource policy can grant only the actions that AWS
+//! supports in such policies.
 //!
 //! Sources: the developer guide of Kinesis Data Streams, "Share your data stream with another account", and what
 //! `PutResourcePolicy` accepts. AWS has published no list for queues; here it is the actions that read a queue.
@@ -13,7 +13,7 @@ use levada_types::AccountId;
 use super::context::Context;
 use crate::codec::{Action, KinesisError};
 
-/// What a policy is attached to.
+/// The type of resource that a policy is attached to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Attached {
     Stream,
@@ -49,8 +49,8 @@ impl Attached {
     }
 }
 
-/// Refuses a caller whom its own policies or the attached one keep from the action. `found` is the policy and the
-/// tags of what exists; without them the caller can't learn from the answer whether it does.
+/// Fails unless the caller's identity policies and the resource policy allow the action. `found` is the resource's
+/// policy and tags, if it exists. An unauthorized caller cannot learn from the error whether it exists.
 pub(super) fn check_access(
     cx: &Context<'_>,
     attached: Attached,
@@ -80,7 +80,7 @@ pub(super) fn check_access(
     })
 }
 
-/// Refuses every client's write to the audit stream: its readers could not tell a forged event from a real one.
+/// Rejects all client writes to the audit stream, because readers could not distinguish forged events from real ones.
 fn protect_audit_stream(
     cx: &Context<'_>,
     arn: &impl Display,

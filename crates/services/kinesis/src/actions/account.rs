@@ -30,7 +30,7 @@ pub(super) async fn describe_limits(
     })
 }
 
-/// Refuses what would give the account more open shards than it may have.
+/// Fails if the additional shards would exceed the account's limit on open shards.
 pub(super) fn must_have_room(
     caller: &Caller,
     counts: StreamCounts,

@@ -1,4 +1,4 @@
-//! Consumers with enhanced fan-out: registering, deregistering, describing, listing; and what an ARN names.
+//! Registers, deregisters, describes and lists enhanced fan-out consumers. Also resolves resource ARNs.
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ use crate::codec::{
     RegisterStreamConsumerRequest, RegisterStreamConsumerResponse, StreamArn, StreamQueueArn,
 };
 
-/// The most consumers of a page, and the default.
+/// The default and maximum page size.
 const PAGE_MAX: usize = 100;
 
-/// What an ARN names.
+/// The resource that an ARN identifies.
 pub(super) enum Resource {
     Stream(StreamArn),
     Consumer(ConsumerArn),
@@ -47,7 +47,7 @@ impl Resource {
         })
     }
 
-    /// The stream itself, or the one that the consumer or queue reads; and the context in which it is to be found.
+    /// Returns the stream that this resource is or reads, and the context in which to look it up.
     pub(super) async fn stream<'a>(
         &self,
         cx: &Context<'a>,
@@ -64,8 +64,8 @@ impl Resource {
     }
 }
 
-/// Asks whether the caller may do this to a consumer of its own account: policies name the consumer, not its stream. For another
-/// account the stream is still to be asked, which opens none of this.
+/// Authorizes an action on a consumer in the caller's account, where policies name the consumer rather than its stream.
+/// For another account, the later check on the stream applies, and it grants none of these actions.
 async fn permitted<'a>(
     cx: &Context<'a>,
     reference: &ConsumerReference<'_>,
@@ -242,7 +242,7 @@ fn find<'a>(
     }
 }
 
-/// The consumer of an ARN. The creation time in the ARN tells it from an earlier consumer of that name.
+/// Finds the consumer with this ARN. The creation time in the ARN distinguishes consumers that reuse a name.
 pub(super) fn by_arn<'a>(
     stream: &'a Stream,
     arn: &ConsumerArn,

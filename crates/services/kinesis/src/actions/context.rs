@@ -1,4 +1,4 @@
-//! What every action has at hand: the caller, the broker, how to find a stream and how to change it.
+//! The request context of every action: the caller, the broker, and helpers to find and change streams.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ use crate::codec::{
     Action, KinesisError, KinesisErrorKind, Shape, StreamArn, StreamReference, Values as _,
 };
 
-/// What the actions need of one request.
+/// The context of one request.
 pub(super) struct Context<'a> {
     pub(super) host: &'a Host,
     pub(super) broker: &'a Broker,
     pub(super) caller: &'a Caller,
     pub(super) action: Action,
-    /// The request is about a consumer, for which it was permitted: nothing is asked for the stream.
+    /// Whether the request was already authorized on a consumer, so that the stream needs no access check.
     pub(super) is_permitted: bool,
 }
 
@@ -34,7 +34,7 @@ pub(super) enum Edit {
     Row(Box<StreamRow>),
     /// Shards are split or merged.
     Reshard(Resharding),
-    /// Shards are split or merged until so many are open.
+    /// Shards are split or merged until this many are open.
     ShardCount(u32),
     /// The stream is deleted.
     Delete,
@@ -60,7 +60,7 @@ impl Context<'_> {
         self.usable(&reference_of(request)?).await
     }
 
-    /// A stream whose records can be put and read: not while it is being created or deleted.
+    /// Finds a stream that can be written and read. Fails while it is being created or deleted.
     pub(super) async fn usable(
         &self,
         reference: &StreamReference<'_>,
@@ -76,7 +76,7 @@ impl Context<'_> {
     ) -> Result<Option<Arc<Stream>>, Failure> {
         let mut found = self.find(reference).await?;
         if found.as_deref().is_some_and(|stream| !is_usable(stream)) {
-            // This node's copy of the catalog may be behind.
+            // The local catalog may be stale.
             self.broker.catch_up_catalog().await?;
             found = self.find(reference).await?;
         }
@@ -135,7 +135,7 @@ impl Context<'_> {
         (is_own && is_read).then_some(name)
     }
 
-    /// A stream, if the caller may do this to it.
+    /// Finds a stream and authorizes the request on it.
     async fn find(&self, reference: &StreamReference<'_>) -> Result<Option<Arc<Stream>>, Failure> {
         if let Some(name) = self.delivery_stream(reference) {
             return view::open(self.host, self.caller, name).await;
@@ -212,7 +212,7 @@ impl Context<'_> {
                 }
             }
         }
-        // Each attempt met a concurrent change of the stream.
+        // Every attempt conflicted with a concurrent change to the stream.
         Err(KinesisError::new(KinesisErrorKind::LimitExceeded, "Rate exceeded").into())
     }
 }
@@ -251,7 +251,7 @@ pub(super) fn arn_of(stream: &Stream) -> StreamArn {
     }
 }
 
-/// Refuses a change while another change of the stream is under way.
+/// Fails while another change to the stream is in progress.
 pub(super) fn must_be_active(stream: &Stream) -> Result<(), KinesisError> {
     if stream.row.status() == StreamStatus::Active {
         return Ok(());
@@ -264,7 +264,7 @@ pub(super) fn must_be_active(stream: &Stream) -> Result<(), KinesisError> {
     ))
 }
 
-/// Ends a request with `DryRun`: by this error AWS says that the request would have succeeded.
+/// For a request with `DryRun`, returns the error by which AWS reports that the request would have succeeded.
 pub(super) fn end_dry_run(cx: &Context<'_>, dry_run: Option<bool>) -> Result<(), KinesisError> {
     if dry_run != Some(true) {
         return Ok(());

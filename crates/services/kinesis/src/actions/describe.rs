@@ -14,7 +14,7 @@ use crate::codec::{
     StreamModeDetails, Values as _, WarmThroughput,
 };
 
-/// The most shards of a page, and the default.
+/// The default and maximum number of shards per page.
 const PAGE_MAX: usize = 100;
 
 pub(super) async fn stream(
@@ -97,14 +97,14 @@ fn summarize(cx: &Context<'_>, stream: &Stream, name: &str) -> StreamDescription
     }
 }
 
-/// What decides to which shard a record goes.
+/// The stream's record distribution strategy.
 pub(super) fn distribution_of(row: &StreamRow) -> RecordDistributionStrategy {
     RecordDistributionStrategy::from_name(&row.distribution)
         .filter(|_| row.on_demand)
         .unwrap_or_default()
 }
 
-/// Its mode.
+/// The stream's capacity mode.
 pub(super) fn mode_of(row: &StreamRow) -> StreamModeDetails {
     let stream_mode = if row.on_demand {
         StreamMode::OnDemand
@@ -114,7 +114,7 @@ pub(super) fn mode_of(row: &StreamRow) -> StreamModeDetails {
     StreamModeDetails { stream_mode }
 }
 
-/// The warm throughput of a stream. The requested one is ready at once, as there is nothing to warm.
+/// The stream's warm throughput. The requested value applies immediately, because there is nothing to warm up.
 pub(super) fn warm_throughput_of(row: &StreamRow) -> WarmThroughput {
     let open = row
         .shards
@@ -124,7 +124,7 @@ pub(super) fn warm_throughput_of(row: &StreamRow) -> WarmThroughput {
     let open = u32::try_from(open).unwrap_or(u32::MAX);
     WarmThroughput {
         target_mibps: Some(row.warm_mib_per_s),
-        // Each open shard takes 1 MiB/s.
+        // Each open shard accepts 1 MiB/s.
         current_mibps: Some(row.warm_mib_per_s.min(open)),
     }
 }

@@ -1,4 +1,4 @@
-//! `StartStreamEncryption` and `StopStreamEncryption`. What a stream's key of KMS means for who puts and reads.
+//! `StartStreamEncryption` and `StopStreamEncryption`, and the KMS permission checks for producers and consumers.
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
@@ -11,9 +11,10 @@ use crate::codec::{
     StopStreamEncryptionRequest, StreamReference, Values as _,
 };
 
-/// What a producer needs of the key. Source: the developer guide, "Permissions to use user-generated KMS keys".
+/// The KMS permissions that a producer needs. Source: the developer guide, "Permissions to use user-generated KMS
+/// keys".
 pub(super) const TO_PUT: &[KeyOperation] = &[KeyOperation::GenerateDataKey];
-/// What a reader needs.
+/// The KMS permissions that a consumer needs.
 pub(crate) const TO_READ: &[KeyOperation] = &[KeyOperation::Decrypt];
 
 pub(super) async fn start(
@@ -73,7 +74,7 @@ async fn set(
     Ok(Empty {})
 }
 
-/// Refuses a caller for whom the stream's key does not do these, if the stream names one.
+/// If the stream has a KMS key, checks that the caller may use it for these operations.
 pub(crate) fn check_key(
     host: &Host,
     caller: &Caller,

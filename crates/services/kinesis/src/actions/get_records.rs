@@ -1,4 +1,4 @@
-//! `GetRecords`. Any node answers it from its own copy of the shard, if it has one.
+//! `GetRecords`. Any node with a replica of the shard serves it locally.
 
 use levada_broker::Counted;
 use levada_firehose::view;

@@ -31,7 +31,8 @@ pub(super) async fn call(
         epoch: shard.epoch(),
         issued_ms: cx.host.now_ms(),
     };
+    let cipher = cx.seal();
     Ok(GetShardIteratorResponse {
-        shard_iterator: iterator.seal(&cx.seal()),
+        shard_iterator: iterator.seal(&cipher),
     })
 }

@@ -11,10 +11,10 @@ use super::opaque_tokens::Kind;
 use super::{pages, shards};
 use crate::codec::{KinesisError, ListShardsRequest, ListShardsResponse, Shape as _, ShardFilter};
 
-/// The most shards of a page, and the default.
+/// The default and maximum page size.
 const PAGE_MAX: usize = 1_000;
 
-/// Which shards to list, in the form that a page token has.
+/// A shard filter in the form that is stored in a page token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Which {
     All,
@@ -120,18 +120,18 @@ pub(super) async fn call(
     })
 }
 
-/// Whether a stream has the creation time that a caller gives to tell it from an earlier stream of that name.
+/// Whether a stream has the creation time that the caller specified to distinguish streams with the same name.
 pub(super) fn has_creation_time(
     stream_created_at: Timestamp,
     created_at: Option<EpochTime>,
 ) -> bool {
     let of_stream = EpochTime::from(stream_created_at);
-    // To the second: not every client keeps the fraction.
+    // Compare whole seconds, because some clients drop the fraction.
     created_at
         .is_none_or(|given| given.millis.div_euclid(1_000) == of_stream.millis.div_euclid(1_000))
 }
 
-/// Refuses a stream that has another creation time than the caller gives.
+/// Fails if the stream's creation time differs from the one in the request.
 pub(super) fn check_creation_time(
     stream: &Stream,
     created_at: Option<EpochTime>,
@@ -148,7 +148,7 @@ pub(super) fn check_creation_time(
     }
 }
 
-/// Refuses a page token that belongs to another stream.
+/// Rejects a page token that belongs to another stream.
 pub(super) fn check_same_stream(stream: &Stream, is_same: bool) -> Result<(), KinesisError> {
     if is_same {
         Ok(())

@@ -9,7 +9,7 @@ use super::pages;
 use super::status::status_of;
 use crate::codec::{ListStreamsRequest, ListStreamsResponse, StreamSummary};
 
-/// The most streams of a page, and the default.
+/// The default and maximum page size.
 const PAGE_MAX: usize = 100;
 
 pub(super) async fn call(

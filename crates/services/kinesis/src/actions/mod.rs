@@ -1,5 +1,5 @@
-//! The actions of Kinesis Data Streams, one or a few similar ones in a file. Each finds its stream, checks what depends
-//! on it, and asks the broker.
+//! The Kinesis Data Streams actions, with one or a few related actions per file. Each finds its stream, validates the
+//! request against it, and calls the broker.
 
 mod access;
 mod account;
@@ -48,7 +48,7 @@ use levada_host::Failure;
 use levada_host::Host;
 use levada_host::web::response::Frames;
 
-/// An answer.
+/// The response to an action.
 pub(crate) enum Answered {
     /// A response that is complete before it is sent, and the claims of any records that it received from a queue.
     Whole(Response, ClaimGuard),
@@ -56,7 +56,7 @@ pub(crate) enum Answered {
     Stream(Frames),
 }
 
-/// The error while the memory for answers with records is used up.
+/// The error when the memory budget for responses with records is exhausted.
 pub(crate) fn too_many_reads() -> Failure {
     KinesisError::new(
         KinesisErrorKind::ProvisionedThroughputExceeded,
@@ -65,7 +65,7 @@ pub(crate) fn too_many_reads() -> Failure {
     .into()
 }
 
-/// Answers a request.
+/// Handles a request.
 pub(crate) async fn call(
     host: &Host,
     caller: &Caller,
@@ -115,7 +115,7 @@ fn map_overload(failure: Failure) -> Failure {
     }
 }
 
-/// Calls the function of an action and wraps what it answers.
+/// Calls the handler of an action and wraps its response.
 macro_rules! answer {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {

@@ -1,4 +1,4 @@
-//! Shard iterators, and the kinds of token that the actions of streams give out.
+//! Encodes and decodes shard iterators, and defines how long tokens are valid.
 
 use levada_host::clock;
 use levada_types::AccountId;
@@ -7,7 +7,7 @@ use crate::codec::{KinesisError, KinesisErrorKind};
 
 pub(super) use levada_host::seal::{Fields, Kind, Seal};
 
-/// For how long an iterator or a page token is valid, in milliseconds.
+/// How long an iterator or a page token is valid, in milliseconds.
 pub(super) const VALID_FOR_MS: u64 = 300_000;
 
 /// A position in a shard.
@@ -43,7 +43,7 @@ impl ShardIterator {
         seal.seal(Kind::ShardIterator, &fields)
     }
 
-    /// Opens an iterator, unless it has expired. It does not prove that the caller may read the stream.
+    /// Decodes an iterator, unless it has expired. A valid iterator does not prove that the caller may read the stream.
     pub(super) fn open(seal: &Seal, text: &str, now_ms: u64) -> Result<Self, KinesisError> {
         let fields = seal.open(Kind::ShardIterator, text);
         let iterator = fields
@@ -104,12 +104,12 @@ mod tests {
     const INVALID: &str = "InvalidArgumentException: Invalid ShardIterator.";
 
     #[test]
-    fn an_iterator_comes_back_within_five_minutes() {
+    fn iterator_round_trips_and_expires_after_five_minutes() {
         let text = iterator().seal(&Seal::of_cluster(1));
         assert!(text.len() <= levada_types::limits::SHARD_ITERATOR_LEN_MAX);
         assert_eq!(open(&text, 1_000_000 + VALID_FOR_MS), Ok(iterator()));
         assert_eq!(open(&format!("\"{text}\"\n"), 0), Ok(iterator()));
-        // Opened by a node whose clock is behind that of the node that issued it.
+        // Decoded by a node whose clock is behind that of the issuing node.
         assert_eq!(open(&text, 0), Ok(iterator()));
         assert_eq!(
             open(&text, 1_000_001 + VALID_FOR_MS).unwrap_err(),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_ours_is_found_out() {
+    fn forged_or_foreign_iterator_is_rejected() {
         let seal = Seal::of_cluster(1);
         let text = iterator().seal(&seal);
         for at in 0..text.len() {

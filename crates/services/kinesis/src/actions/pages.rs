@@ -31,14 +31,15 @@ pub(super) fn shard_after(
     Ok(Some(u32::try_from(number).unwrap_or(u32::MAX)))
 }
 
-/// A page token: when it was issued, and what the next page needs.
+/// Builds a page token from the current time and the state that the next page needs.
 pub(super) fn token(cx: &Context<'_>, kind: Kind, numbers: &[u64], text: &str) -> String {
     let mut fields = cx.host.now_ms().to_be_bytes().to_vec();
     numbers
         .iter()
         .for_each(|n| fields.extend_from_slice(&n.to_be_bytes()));
     fields.extend_from_slice(text.as_bytes());
-    cx.seal().seal(kind, &fields)
+    let cipher = cx.seal();
+    cipher.seal(kind, &fields)
 }
 
 /// The `N` numbers and the text of a page token, unless it is invalid, of another kind or expired.

@@ -8,9 +8,10 @@ use crate::codec::{HashKey, RecordDistributionStrategy};
 
 /// Chooses the shards for the records of one request.
 pub(super) enum Placing {
-    /// Records of a key keep their order.
+    /// By hash key, which preserves the order of records with the same key.
     ByKey,
-    /// The index of the next open shard, in the order of hash keys. Partition keys are stored, but do not matter.
+    /// Contains the index of the next open shard in hash key order. Partition keys are stored but do not affect the
+    /// choice.
     RoundRobin(usize),
 }
 
@@ -30,7 +31,7 @@ impl Placing {
         matches!(self, Self::ByKey)
     }
 
-    /// The record, with the hash key that determines its shard.
+    /// Builds the record with the hash key that determines its shard.
     pub(super) fn place(
         &mut self,
         stream: &Stream,
@@ -61,7 +62,7 @@ impl Placing {
     }
 }
 
-/// Bytes of data that a record of the stream may have.
+/// The stream's maximum record size in bytes.
 pub(super) fn record_bytes_max(stream: &Stream) -> usize {
     stream.row.record_kib_max as usize * 1_024
 }
@@ -86,11 +87,11 @@ mod tests {
             shards: vec![shard(0, 0), shard(1, 1 << 100), shard(2, 1 << 127)],
             ..StreamRow::default()
         };
-        Stream::from_row(row).expect("good names")
+        Stream::from_row(row).expect("valid names")
     }
 
     #[test]
-    fn shards_take_turns_where_the_service_decides() {
+    fn auto_strategy_assigns_shards_round_robin() {
         let stream = stream(true, "AUTO");
         let mut placing = Placing::on(&stream);
         assert!(!placing.needs_key());
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_decides_elsewhere() {
+    fn other_streams_assign_shards_by_key() {
         for stream in [
             stream(true, ""),
             stream(true, "USER_PARTITION_KEY"),

@@ -1,4 +1,4 @@
-//! The policies of streams, consumers and queues: putting, getting, deleting. `access.rs` evaluates them.
+//! Puts, gets and deletes the resource policies of streams, consumers and queues. `access.rs` evaluates them.
 
 use levada_broker::Stream;
 use levada_engine::proto::{StreamRow, StreamStatus};
@@ -15,7 +15,7 @@ use crate::codec::{
     KinesisError, KinesisErrorKind, PutResourcePolicyRequest, Values as _,
 };
 
-/// AWS's answer for a resource without a policy.
+/// AWS's response for a resource without a policy.
 const NO_POLICY: &str = "{}";
 
 pub(super) async fn put(
@@ -86,7 +86,7 @@ async fn change(
     Ok(Empty {})
 }
 
-/// Refuses access to policies while the stream is being created or deleted.
+/// Rejects access to policies while the stream is being created or deleted.
 fn must_be_usable(stream: &Stream) -> Result<(), KinesisError> {
     if matches!(
         stream.row.status(),
@@ -117,7 +117,7 @@ fn policy_of<'a>(
 }
 
 impl Resource {
-    /// What its policy is attached to.
+    /// The resource type, which determines the actions that its policy can grant.
     const fn attached(&self) -> Attached {
         match self {
             Self::Stream(_) => Attached::Stream,

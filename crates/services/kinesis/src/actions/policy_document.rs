@@ -43,7 +43,7 @@ fn written(members: &[(&str, Option<&Value>)]) -> String {
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
 
-/// The normalized text of a policy for `arn`, or why it is refused.
+/// Validates a policy for `arn` and returns its normalized text.
 pub(super) fn normalize(text: &str, arn: &str, attached: Attached) -> Result<String, KinesisError> {
     read(text, arn, attached)
         .map_err(|why| KinesisError::invalid_argument(format!("Policy validation error: {why}")))
@@ -80,7 +80,7 @@ fn read(text: &str, arn: &str, attached: Attached) -> Result<String, String> {
         .into_iter()
         .map(|statement| elements(statement, partition));
     let statements: Vec<Statement<'_>> = read.collect::<Result<_, _>>()?;
-    // AWS says where the first syntax error is, but not which it is; this message is Levada's.
+    // AWS reports only the position of the first syntax error. This message is Levada's.
     Policy::parse(text).map_err(|why| format!("Syntax error: {why}"))?;
     for (statement, place) in statements.iter().zip(places(text)) {
         check(statement, arn, attached).map_err(|why| {
@@ -99,7 +99,7 @@ fn read(text: &str, arn: &str, attached: Attached) -> Result<String, String> {
     ))
 }
 
-/// Reads a statement. Refuses one that lacks a required element or has a prohibited one.
+/// Parses a statement. Fails if it lacks a required element or has a prohibited one.
 fn elements<'a>(statement: &'a Value, partition: &str) -> Result<Statement<'a>, String> {
     let Value::Object(statement) = statement else {
         return Err("Could not parse the policy: Statement is not well formatted.".to_owned());
@@ -168,7 +168,7 @@ fn texts(value: &Value) -> impl Iterator<Item = &str> {
     one.into_iter().chain(list.iter().filter_map(Value::as_str))
 }
 
-/// Refuses what AWS refuses of a well-formed statement.
+/// Applies AWS's restrictions to a well-formed statement.
 fn check(statement: &Statement<'_>, arn: &str, attached: Attached) -> Result<(), String> {
     let is_allowed = |action: &str| {
         let name = action
@@ -215,7 +215,7 @@ fn check(statement: &Statement<'_>, arn: &str, attached: Attached) -> Result<(),
     }
 }
 
-/// The byte offset that AWS reports for each statement: behind the bracket that opens the list, or behind the previous
+/// The byte offset that AWS reports for each statement: after the list's opening bracket, or after the previous
 /// statement. `text` must be a valid policy.
 fn places(text: &str) -> Vec<usize> {
     let mut places = Vec::new();
@@ -291,13 +291,13 @@ mod tests {
             Err(error) => {
                 let message = error.message.into_owned();
                 let why = message.strip_prefix("Policy validation error: ");
-                why.expect("AWS's beginning").to_owned()
+                why.expect("the message has AWS's prefix").to_owned()
             }
         }
     }
 
     #[test]
-    fn a_policy_is_kept_as_aws_gives_it_back() {
+    fn policy_is_normalized_like_aws() {
         let mut second = statement();
         second["Sid"] = "w".into();
         second["Action"] = json!(["kinesis:GetRecords", "KINESIS:listshards"]);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_that_are_refused() {
+    fn invalid_documents_are_rejected() {
         let version = "2012-10-17";
         for (document, why) in [
             (json!([]), "This policy contains invalid Json"),
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_that_are_refused() {
+    fn invalid_statements_are_rejected() {
         for (element, value, why) in [
             ("Effect", json!("Permit"), "Invalid effect: Permit"),
             ("NotAction", json!("x"), "Has prohibited field NotAction"),
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn the_statement_is_found_in_the_text() {
+    fn statement_positions_are_found_in_policy_text() {
         let good = statement().to_string();
         let bad = good.replace("PutRecord", "Put*");
         let text = format!("{{\"Version\": \"2012-10-17\",\n \"Statement\": [{good},\n{bad}]}}");

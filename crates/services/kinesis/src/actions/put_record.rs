@@ -60,7 +60,7 @@ pub(super) async fn call(
     }
 }
 
-/// The error for a record of this hash key that was over its shard's limits.
+/// The throttling error for the shard that owns this hash key.
 pub(super) fn throttled(stream: &Stream, hash: u128) -> KinesisError {
     let shard = stream.shard_for(hash).map_or(0, |shard| shard.number);
     refusal::throttled(&shards::id_of(shard).to_string(), stream)

@@ -1,4 +1,4 @@
-//! `PutRecords`. Some may succeed where others fail.
+//! `PutRecords`. Records succeed or fail individually.
 
 use levada_broker::{Counted, Put};
 use levada_host::Failure;

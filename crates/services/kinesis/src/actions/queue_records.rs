@@ -1,5 +1,5 @@
-//! Records of queues on streams: receiving, acknowledging, changing visibility. The same for dead letters, and
-//! restoring them.
+//! Receives, acknowledges and changes the visibility of the records and dead letters of stream queues, and restores
+//! dead letters.
 //!
 //! A receipt handle is valid either for records or for dead letters, whichever was received with it.
 
@@ -111,7 +111,7 @@ async fn receive_from(
     })
 }
 
-/// How many records fit into one answer if each is as large as the stream allows.
+/// The number of maximum-size records that fit in one response.
 fn fitting(queue: &StreamQueue) -> u32 {
     let kib_max = RECORDS_BYTES_MAX as u32 / 1_024;
     (kib_max / queue.stream.row.record_kib_max.max(1)).max(1)
@@ -189,7 +189,8 @@ fn handle(seal: &Seal, queue: &StreamQueue, letters: Letters, receipt: &StreamRe
     seal.seal(kind_of(letters), &fields)
 }
 
-/// The receipt of a handle, if it was issued for this queue and these `letters`.
+/// Decodes a receipt handle. Returns `None` unless it was issued for this queue and this kind of record (regular or
+/// dead letter).
 fn receipt_of(
     seal: &Seal,
     queue: &StreamQueue,
@@ -393,7 +394,7 @@ fn changed(result: VisibilityResult) -> Result<(), KinesisError> {
     }
 }
 
-/// The error for a request that the cluster could not carry out. These actions have their own for throttling.
+/// Converts a routing error. The queue actions have their own exception for throttling.
 fn of_route(error: RouteError, arn: &StreamQueueArn) -> Failure {
     match error {
         RouteError::NoSuchQueue | RouteError::NoSuchStream => queues::not_found(arn).into(),
@@ -423,12 +424,12 @@ mod tests {
             }],
             ..StreamRow::default()
         };
-        let stream = Stream::from_row(row).expect("good names");
+        let stream = Stream::from_row(row).expect("valid names");
         StreamQueue::find(Arc::new(stream), |_| true).expect("a queue")
     }
 
     #[test]
-    fn a_handle_is_good_for_its_queue_and_side() {
+    fn receipt_handle_is_valid_only_for_its_queue_and_record_kind() {
         let seal = Seal::of_cluster(1);
         let receipt = StreamReceipt {
             shard: 3,

@@ -28,7 +28,7 @@ use crate::codec::{
     Values as _,
 };
 
-/// The most queues of a page, and the default. AWS's model allows pages that are shorter than requested.
+/// The default and maximum page size. AWS's model allows pages that are shorter than requested.
 const PAGE_MAX: usize = 100;
 
 pub(super) async fn create(
@@ -164,7 +164,7 @@ fn created_at_of(row: &StreamRow) -> Timestamp {
 /// The name of a stream whose queues are listed, and its creation time if the request gives it.
 type Filtered = (Box<str>, Option<EpochTime>);
 
-/// The streams of a filter that are of the caller's account and region.
+/// The streams in a filter that belong to the caller's account and region.
 fn filtered(cx: &Context<'_>, filter: &[QueueStreamFilter]) -> Result<Vec<Filtered>, KinesisError> {
     let mut streams = Vec::with_capacity(filter.len());
     for stream in filter {
@@ -186,7 +186,7 @@ pub(super) async fn current(
     Ok(authorized(cx, arn, found)?)
 }
 
-/// The queue that was found by the number in an ARN, if the whole ARN fits and the caller may use it for this action.
+/// Checks that the queue found by number matches the whole ARN, and authorizes the request on it.
 fn authorized(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
@@ -199,14 +199,14 @@ fn authorized(
     found.ok_or_else(|| not_found(arn))
 }
 
-/// A queue whose records can be received: not while it is being created or deleted.
+/// Finds a queue that can be received from. Fails while it is being created or deleted.
 pub(super) async fn usable(cx: &Context<'_>, arn: &StreamQueueArn) -> Result<StreamQueue, Failure> {
     let mut found = match number_of(cx, arn) {
         Some(number) => cx.broker.find_stream_queue(number).await?,
         None => None,
     };
     if authorized(cx, arn, found.clone()).is_err() {
-        // Another node may have just made the queue or changed its policy.
+        // Another node may have just created the queue or changed its policy.
         found = Some(current(cx, arn).await?);
     }
     let is_usable = |queue: &StreamQueue| {
@@ -269,8 +269,8 @@ pub(super) fn queue_arn(queue: &StreamQueue) -> StreamQueueArn {
     }
 }
 
-/// Refuses another reader of a stream that has the most allowed: consumers with enhanced fan-out and queues count
-/// together.
+/// Fails if the stream has the maximum number of readers. Enhanced fan-out consumers and queues count toward the same
+/// limit.
 pub(super) fn must_have_room_for_reader(stream: &Stream) -> Result<(), KinesisError> {
     let readers = stream.row.consumers.len() + stream.row.queues.len();
     if readers < STREAM_CONSUMERS_MAX {
@@ -285,7 +285,7 @@ pub(super) fn must_have_room_for_reader(stream: &Stream) -> Result<(), KinesisEr
     ))
 }
 
-/// Refuses what must not be done to a stream with queues. The message is Levada's.
+/// Fails if the stream has queues. The message is Levada's.
 pub(super) fn must_have_no_queues(stream: &Stream) -> Result<(), KinesisError> {
     if stream.row.queues.is_empty() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! AWS's errors for changes that the catalog refused, and for requests that the cluster could not carry out.
+//! Converts catalog and routing errors to Kinesis errors.
 
 use levada_broker::{RouteError, Stream};
 use levada_engine::proto::CatalogRefusal;
@@ -9,7 +9,7 @@ use tracing::error;
 
 use crate::codec::{KinesisError, KinesisErrorKind, ShardId};
 
-/// The error for a refused change of a stream.
+/// Converts the error for a stream change that the catalog rejected.
 pub(super) fn of_stream(refusal: CatalogRefusal, stream: &str, account: AccountId) -> Failure {
     match refusal {
         CatalogRefusal::NoSuchStream => KinesisError::stream_not_found(stream, account).into(),
@@ -30,7 +30,7 @@ pub(super) fn of_stream(refusal: CatalogRefusal, stream: &str, account: AccountI
     }
 }
 
-/// The error for a put or a read that the cluster could not carry out.
+/// Converts the routing error of a put or a read.
 pub(super) fn of_route(error: RouteError, stream: &Stream) -> Failure {
     let (name, account) = (&stream.row.name, stream.account);
     match error {
@@ -58,7 +58,7 @@ pub(super) fn no_such_shard(shard: u64, stream: &Stream) -> KinesisError {
     KinesisError::shard_does_not_exist(ShardId(shard), &stream.row.name, stream.account)
 }
 
-/// The error for an iterator of a deleted stream whose name another stream has now.
+/// The error for an iterator of a stream that was deleted and recreated with the same name.
 pub(super) fn of_another_stream(shard: ShardId, stream: &Stream) -> KinesisError {
     let (name, account) = (&stream.row.name, stream.account);
     KinesisError::invalid_argument(format!(

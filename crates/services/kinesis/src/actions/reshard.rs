@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stream_grows_to_twice_and_shrinks_to_half() {
+    fn target_shard_count_must_be_between_half_and_double() {
         for (current, target, fits) in [
             (1, 1, true),
             (1, 2, true),

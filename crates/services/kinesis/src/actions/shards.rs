@@ -38,7 +38,7 @@ fn hash_keys(shard: &ShardRow) -> HashKeyRange {
     }
 }
 
-/// A shard as a listing has it. It names its parents even after they have expired.
+/// Describes a shard for a listing. The result names its parents even after they have expired.
 pub(super) fn describe(shard: &ShardRow) -> Shard {
     let number = |position| sequence_number(shard, position);
     Shard {
@@ -69,8 +69,8 @@ pub(super) fn children(stream: &Stream, shard: u32) -> Vec<ChildShard> {
         .collect()
 }
 
-/// The children of a shard that has been read to its end. `None` while they are being opened: until then the reader is
-/// not told that the shard has ended.
+/// The children of a shard that has been read to its end. Returns `None` while they are being opened; until then, the
+/// end of the shard is not reported to the reader.
 pub(super) async fn children_at_end(
     cx: &Context<'_>,
     stream: &Arc<Stream>,
@@ -78,7 +78,7 @@ pub(super) async fn children_at_end(
 ) -> Result<Option<Vec<ChildShard>>, Failure> {
     let mut found = children(stream, shard);
     if found.is_empty() {
-        // This node's copy of the catalog may be behind, or the stream was looked up before they were opened.
+        // The local catalog may be stale, or the stream was looked up before the children were opened.
         cx.broker.catch_up_catalog().await?;
         let (account, region) = (stream.account, &stream.region);
         let now = cx.broker.find_stream(account, region, &stream.row.name);
@@ -91,8 +91,7 @@ pub(super) async fn children_at_end(
     Ok((!found.is_empty()).then_some(found))
 }
 
-/// Like `find`, for `GetShardIterator`: its message for a missing shard is another one, and has the id as the caller
-/// wrote it.
+/// Like `find`, but with the error message of `GetShardIterator`, which quotes the shard ID as the caller wrote it.
 pub(super) fn find_for_iterator<'a>(
     stream: &'a Stream,
     text: &str,
@@ -101,7 +100,7 @@ pub(super) fn find_for_iterator<'a>(
     find(stream, text).map_err(missing)
 }
 
-/// The shard that a text names.
+/// Finds a shard by its ID.
 pub(super) fn find<'a>(stream: &'a Stream, text: &str) -> Result<&'a ShardRow, KinesisError> {
     let (name, account) = (&stream.row.name, stream.account);
     let ShardId(number) = text
@@ -113,7 +112,7 @@ pub(super) fn find<'a>(stream: &'a Stream, text: &str) -> Result<&'a ShardRow, K
         .ok_or_else(|| refusal::no_such_shard(number, stream))
 }
 
-/// A record as it is read.
+/// Converts a stored record for a response.
 pub(super) fn record(
     stream: &Stream,
     shard: &ShardRow,

@@ -57,7 +57,7 @@ pub(super) async fn position_of(
     })
 }
 
-/// Refuses a timestamp in the future.
+/// Rejects a timestamp in the future.
 pub(super) fn must_not_be_ahead(at: Timestamp, now_ms: u64) -> Result<(), KinesisError> {
     if at.as_millis() <= now_ms.saturating_add(CLOCK_AHEAD_MS) {
         return Ok(());
@@ -69,7 +69,7 @@ pub(super) fn must_not_be_ahead(at: Timestamp, now_ms: u64) -> Result<(), Kinesi
     )))
 }
 
-/// Parses a sequence number, and refuses one of another shard.
+/// Parses a sequence number, and rejects one that belongs to another shard.
 fn number_in(
     cx: &Context<'_>,
     stream: &Stream,

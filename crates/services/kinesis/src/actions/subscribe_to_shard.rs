@@ -25,19 +25,19 @@ use crate::codec::{
     ConsumerArn, KinesisError, KinesisErrorKind, SubscribeToShardEvent, SubscribeToShardRequest,
 };
 
-/// For how long a subscription lasts.
+/// How long a subscription lasts.
 const LASTS: Duration = Duration::from_secs(300);
-/// An event goes out this often, with records or without. SDKs give up after 10 s.
+/// The maximum time between events, even without records. SDKs time out after 10 s.
 const EVENT_EVERY: Duration = Duration::from_secs(5);
-/// The most records of one event.
+/// The maximum number of records in one event.
 const EVENT_RECORDS_MAX: usize = 10_000;
-/// The most bytes of records of one event, unless a single record is longer.
+/// The maximum record bytes in one event, unless a single record is larger.
 const EVENT_BYTES_MAX: usize = 1024 * 1024;
-/// Frames in the channel to the response. One more waits for a place in it.
+/// The capacity of the channel to the response. One more frame can be waiting to be sent.
 const FRAMES_WAITING_MAX: usize = 1;
-/// For how long a frame waits for a place in the channel before the client is disconnected.
+/// How long a send to the full channel may block before the client is disconnected.
 const READER_STALLS_MAX: Duration = Duration::from_secs(30);
-/// The pause before another attempt to read a shard, or to find the children of one that has ended.
+/// The delay before retrying a shard read, or the lookup of a closed shard's children.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn call(
@@ -213,7 +213,7 @@ impl Subscription {
                 }
             };
             let is_last = event.child_shards.is_some();
-            // Not too long for a frame: the records of one event are far smaller.
+            // Encoding cannot fail, because the records of one event are far below the frame size limit.
             let Ok(frame) = event.frame(self.protocol) else {
                 return End::Done;
             };
@@ -247,7 +247,7 @@ impl Subscription {
                         message,
                     ));
                 }
-                // An election, or a block that can't be read now: another attempt, without telling the client.
+                // Retry during an election or while a block is unreadable, without reporting an error to the client.
                 Err(error) if Instant::now() < until => {
                     debug!(consumer = %self.arn, %error, "failed to read a shard for SubscribeToShard");
                     tokio::time::sleep(RETRY_PAUSE).await;

@@ -1,4 +1,4 @@
-//! Tags, of streams by name and of streams, consumers, queues and channels by ARN: the six actions.
+//! The six tag actions. They address streams by name, and streams, consumers, queues and channels by ARN.
 
 use std::collections::BTreeMap;
 
@@ -105,7 +105,7 @@ pub(super) async fn list_of_resource(
     })
 }
 
-/// The channel that an ARN names, if it names one: channels are in no stream's row.
+/// Parses a channel ARN. Channels need separate handling, because they are not stored in a stream's row.
 fn channel_of(arn: Option<&str>) -> Option<ChannelArn> {
     arn?.parse().ok()
 }

@@ -49,7 +49,7 @@ pub(super) fn accepted(
     }
 }
 
-/// `reader` describes who read the records.
+/// Records a receive span for each traced record. `reader` describes the consumer.
 pub(super) fn received<'a>(
     host: &Host,
     stream: &Stream,

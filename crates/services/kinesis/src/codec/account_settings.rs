@@ -1,4 +1,4 @@
-//! `DescribeAccountSettings` and `UpdateAccountSettings`: whether the account pays for a least throughput.
+//! `DescribeAccountSettings` and `UpdateAccountSettings`, which manage the minimum throughput billing commitment.
 
 use levada_wire::model::{input, output, values};
 use levada_wire::protocol::member::EpochTime;
@@ -7,22 +7,22 @@ use super::shape::Answer;
 use super::{Shape, Violations};
 
 input! {
-    /// Asks for the settings.
+    /// Requests the account settings.
     pub struct DescribeAccountSettingsRequest {}
 }
 
 impl Shape for DescribeAccountSettingsRequest {}
 
 input! {
-    /// Changes them.
+    /// Updates the account settings.
     pub struct UpdateAccountSettingsRequest {
-        /// The one that there is.
+        /// The only account setting.
         pub minimum_throughput_billing_commitment: Option<CommitmentInput>,
     }
 }
 
 input! {
-    /// The commitment that is asked for.
+    /// The requested billing commitment.
     pub struct CommitmentInput {
         /// A [`CommitmentInputStatus`].
         pub status: Option<String>,
@@ -30,7 +30,7 @@ input! {
 }
 
 values! {
-    /// What can be asked for.
+    /// The commitment statuses that can be requested.
     pub enum CommitmentInputStatus {
         /// On.
         Enabled = "ENABLED",
@@ -56,14 +56,14 @@ impl Shape for UpdateAccountSettingsRequest {
 }
 
 values! {
-    /// How the commitment stands.
+    /// The status of the billing commitment.
     pub enum CommitmentStatus {
         /// On.
         Enabled = "ENABLED",
         /// Off.
         #[default]
         Disabled = "DISABLED",
-        /// On, and it will end at the earliest.
+        /// Enabled, and ends at the earliest allowed time.
         EnabledUntilEarliestAllowedEnd = "ENABLED_UNTIL_EARLIEST_ALLOWED_END",
     }
 }
@@ -71,21 +71,21 @@ values! {
 output! {
     /// The commitment.
     pub struct Commitment {
-        /// How it stands.
+        /// The current status.
         pub status: CommitmentStatus,
-        /// Since when.
+        /// The start time.
         pub started_at: Option<EpochTime>,
-        /// Until when it was.
+        /// The end time.
         pub ended_at: Option<EpochTime>,
-        /// When it may end.
+        /// The earliest time at which the commitment can end.
         pub earliest_allowed_end_at: Option<EpochTime>,
     }
 }
 
 output! {
-    /// The settings, also as an update answers.
+    /// The response of both account settings actions.
     pub struct AccountSettingsResponse {
-        /// The one that there is.
+        /// The only account setting.
         pub minimum_throughput_billing_commitment: Option<Commitment>,
     }
 }

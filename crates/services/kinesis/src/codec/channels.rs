@@ -1,4 +1,4 @@
-//! Channels, which write a stream's records into a bucket: making, deleting, describing, listing and changing them.
+//! The actions on channels, which deliver a stream's records to a bucket.
 
 use std::collections::BTreeMap;
 
@@ -29,9 +29,9 @@ named_arn! {
 pub use levada_wire::kinesis::channel_settings::*;
 
 values! {
-    /// What a channel is doing.
+    /// The status of a channel.
     pub enum ChannelStatus {
-        /// Being made.
+        /// Being created.
         #[default]
         Creating = "CREATING",
         /// Ready.
@@ -40,13 +40,13 @@ values! {
         Updating = "UPDATING",
         /// Being deleted.
         Deleting = "DELETING",
-        /// It cannot go on.
+        /// Delivery has failed.
         Failed = "FAILED",
     }
 }
 
 values! {
-    /// What records are.
+    /// The format of a stream's records.
     pub enum RecordFormatType {
         /// JSON with a schema.
         GsrJson = "GSR_JSON",
@@ -54,7 +54,7 @@ values! {
         Json = "JSON",
         /// Text in UTF-8.
         String = "STRING",
-        /// Anything.
+        /// Arbitrary bytes.
         #[default]
         ByteArray = "BYTE_ARRAY",
     }
@@ -63,64 +63,64 @@ values! {
 values! {
     /// How objects are compressed.
     pub enum ChannelCompression {
-        /// Not at all.
+        /// No compression.
         #[default]
         None = "NONE",
-        /// By gzip.
+        /// gzip.
         Gzip = "GZIP",
-        /// By Zstandard.
+        /// Zstandard.
         Zstd = "ZSTD",
     }
 }
 
 values! {
-    /// How the store keeps objects.
+    /// The S3 storage class of objects.
     pub enum StorageClass {
-        /// As any other.
+        /// S3 Standard.
         #[default]
         Standard = "STANDARD",
-        /// As it sees fit.
+        /// S3 Intelligent-Tiering.
         IntelligentTiering = "INTELLIGENT_TIERING",
-        /// For archives.
+        /// S3 Glacier Instant Retrieval.
         GlacierIr = "GLACIER_IR",
     }
 }
 
 input! {
-    /// A stream that a channel shall read.
+    /// The source stream of a new channel.
     pub struct ChannelStreamInput {
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
-        /// What its records are.
+        /// The record format.
         pub record_configuration: Option<RecordConfiguration>,
     }
 }
 
 input! {
-    /// Tables of Iceberg, of which there are none here: that they are wanted is all that is read.
+    /// An Iceberg table destination. It is not supported, so only its presence is parsed.
     pub struct ChannelTables {}
 }
 
 input! {
-    /// Makes a channel.
+    /// Creates a channel.
     pub struct CreateChannelRequest {
-        /// Its name.
+        /// The channel's name.
         pub channel_name: Option<String>,
-        /// A role, which is not asked here.
+        /// The execution role's ARN.
         #[serde(rename = "ServiceExecutionRoleARN")]
         pub service_execution_role_arn: Option<String>,
         /// The stream that it reads.
         pub stream_configuration_list: Option<Vec<ChannelStreamInput>>,
-        /// A bucket. Boxed, as requests are moved by value.
+        /// The S3 destination. It is boxed, because requests are moved by value.
         pub s3_destination_configuration: Option<Box<ChannelBucket>>,
-        /// Or tables.
+        /// The Iceberg destination, as an alternative to S3. It is rejected.
         pub s3_tables_destination_configuration: Option<ChannelTables>,
         /// How objects are encrypted.
         pub encryption_configuration: Option<Box<ChannelEncryption>>,
-        /// Its tags.
+        /// The tags.
         pub tags: Option<BTreeMap<String, String>>,
-        /// What is logged.
+        /// The logging configuration.
         pub logging_configuration: Option<Box<ChannelLogging>>,
     }
 }
@@ -249,10 +249,10 @@ macro_rules! about_channel {
         }
 
         impl $name {
-            /// Which channel is meant.
+            /// Parses the channel's ARN.
             ///
             /// # Errors
-            /// The ARN satisfies the model's loose pattern, and is none.
+            /// The ARN matches the model's loose pattern but is not a channel ARN.
             pub fn channel(&self) -> Result<ChannelArn, KinesisError> {
                 let arn = self.channel_arn.as_deref().unwrap_or_default();
                 arn.parse().map_err(|_| {
@@ -266,15 +266,15 @@ macro_rules! about_channel {
 about_channel! {
     /// Deletes a channel.
     DeleteChannelRequest {}
-    /// Asks for a channel.
+    /// Describes a channel.
     DescribeChannelRequest {}
     /// Changes a channel.
     UpdateChannelRequest {
-        /// How long a record waits at most: nothing else of the bucket can be changed.
+        /// The S3 destination. Only its data freshness can be changed.
         s3_destination_configuration: Option<Box<ChannelBucket>>,
-        /// The same of tables.
+        /// The Iceberg destination. It is rejected.
         s3_tables_destination_configuration: Option<ChannelTables>,
-        /// What is logged.
+        /// The logging configuration.
         logging_configuration: Option<Box<ChannelLogging>>,
     }
 }
@@ -318,13 +318,13 @@ impl Shape for UpdateChannelRequest {
 }
 
 input! {
-    /// Asks for a page of channels.
+    /// Requests a page of channels.
     pub struct ListChannelsRequest {
-        /// Only those that read one of these streams.
+        /// Restricts the listing to readers of these streams.
         pub stream_filter: Option<Vec<QueueStreamFilter>>,
-        /// Channels of the page, 1 to 10,000.
+        /// The page size, from 1 to 10,000.
         pub max_results: Option<i64>,
-        /// What the page before gave.
+        /// The token from the previous page.
         pub next_token: Option<String>,
     }
 }
@@ -351,9 +351,9 @@ impl Shape for ListChannelsRequest {
 }
 
 output! {
-    /// The channel, as making, describing and changing it answer.
+    /// The response of `CreateChannel`, `DescribeChannel` and `UpdateChannel`.
     pub struct ChannelDescriptionResponse {
-        /// It.
+        /// The channel's description.
         pub channel_description: Box<ChannelDescription>,
     }
 }
@@ -361,29 +361,29 @@ output! {
 output! {
     /// A channel.
     pub struct ChannelDescription {
-        /// Its name.
+        /// The channel's name.
         pub channel_name: String,
-        /// Its ARN.
+        /// The channel's ARN.
         #[serde(rename = "ChannelARN")]
         pub channel_arn: String,
-        /// Tells it from an earlier one of its name.
+        /// Distinguishes resources that reuse a name.
         pub channel_id: String,
-        /// What it is doing.
+        /// The current status.
         pub channel_status: ChannelStatus,
-        /// What keeps it from that.
+        /// The reason for the status, such as a delivery error.
         pub channel_status_reason: Option<String>,
-        /// When it was made.
+        /// The creation time.
         pub channel_creation_timestamp: EpochTime,
-        /// The role that was named for it.
+        /// The execution role's ARN.
         #[serde(rename = "ServiceExecutionRoleARN")]
         pub service_execution_role_arn: String,
         /// The stream that it reads.
         pub stream_configuration_list: Vec<ChannelStream>,
-        /// Where its records go.
+        /// The S3 destination.
         pub s3_destination_configuration: Option<ChannelBucket>,
         /// How objects are encrypted.
         pub encryption_configuration: Option<ChannelEncryption>,
-        /// What is logged.
+        /// The logging configuration.
         pub logging_configuration: ChannelLogging,
     }
 }
@@ -391,12 +391,12 @@ output! {
 output! {
     /// A stream that a channel reads.
     pub struct ChannelStream {
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: String,
-        /// When it was made.
+        /// The creation time.
         pub stream_creation_timestamp: EpochTime,
-        /// What its records are.
+        /// The record format.
         pub record_configuration: RecordConfiguration,
     }
 }
@@ -404,28 +404,28 @@ output! {
 output! {
     /// A page of channels.
     pub struct ListChannelsResponse {
-        /// They, by name.
+        /// The channels, sorted by name.
         pub channel_summaries: Vec<ChannelSummary>,
-        /// Set if there are more.
+        /// The token for the next page, if there is one.
         pub next_token: Option<String>,
     }
 }
 
 output! {
-    /// A channel in few words.
+    /// A summary of a channel.
     pub struct ChannelSummary {
-        /// Its name.
+        /// The channel's name.
         pub channel_name: String,
-        /// Its ARN.
+        /// The channel's ARN.
         #[serde(rename = "ChannelARN")]
         pub channel_arn: String,
-        /// Tells it from an earlier one of its name.
+        /// Distinguishes resources that reuse a name.
         pub channel_id: String,
-        /// What it is doing.
+        /// The current status.
         pub channel_status: ChannelStatus,
-        /// What keeps it from that.
+        /// The reason for the status, such as a delivery error.
         pub channel_status_reason: Option<String>,
-        /// When it was made.
+        /// The creation time.
         pub channel_creation_timestamp: EpochTime,
         /// `S3`.
         pub channel_destination_type: &'static str,

@@ -1,7 +1,8 @@
 //! The constraints of Kinesis's model.
 //!
-//! The values of members that are old are quoted, those of members that came since 2026 (queues, what decides the shard) and
-//! of a record's data are not: [`Violations::unquoted`]. Recorded of single members, and taken to hold for their kind.
+//! Violations quote the values of older members, but not those of record data or of members added since 2026 (queues
+//! and the distribution strategy): see [`Violations::unquoted`]. This was recorded for some members, and is assumed for
+//! similar ones.
 
 use std::collections::BTreeMap;
 
@@ -54,15 +55,16 @@ const STREAM_ID: Text = Text::new(None, 1, 24);
 /// The constraints that only Kinesis has.
 pub(crate) trait Constraints {
     fn stream_id(&mut self, id: &Option<String>);
-    /// The error that tells them, if there are any.
+    /// Returns a `ValidationException` if there are any violations.
     fn finish(self) -> Result<(), KinesisError>;
-    /// The data of a record, of which a stream takes so many bytes; before the stream is known, as many as any takes.
+    /// Checks the size of record data. `bytes_max` is the stream's limit, or the service maximum if the stream is not
+    /// yet known.
     fn data(&mut self, path: &str, value: &Option<Blob>, bytes_max: usize);
-    /// A list of structures of the model's name `shape`.
+    /// Checks the length of a list of structures. `shape` is their name in the model.
     fn structures(&mut self, path: &str, shape: &str, len: usize, count_max: usize);
-    /// Tags to be set.
+    /// Checks tags to add.
     fn tags(&mut self, tags: &Option<BTreeMap<String, String>>);
-    /// Keys of tags to be taken away.
+    /// Checks the keys of tags to remove.
     fn tag_keys(&mut self, keys: &Option<Vec<String>>);
 }
 

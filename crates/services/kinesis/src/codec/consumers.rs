@@ -20,9 +20,9 @@ input! {
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
-        /// The consumer's name, one of its kind in the stream.
+        /// The consumer's name, which is unique within the stream.
         pub consumer_name: Option<String>,
-        /// Its tags.
+        /// The tags.
         pub tags: Option<BTreeMap<String, String>>,
         /// Reserved by AWS; ignored.
         pub stream_id: Option<String>,
@@ -49,24 +49,24 @@ impl Shape for RegisterStreamConsumerRequest {
 output! {
     /// The consumer.
     pub struct RegisterStreamConsumerResponse {
-        /// It.
+        /// The new consumer.
         pub consumer: Consumer,
     }
 }
 
 impl Answer for RegisterStreamConsumerResponse {}
 
-/// Which consumer a request is about.
+/// The consumer that a request addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConsumerReference<'a> {
-    /// By its own ARN.
+    /// By the consumer's ARN.
     Arn(ConsumerArn),
-    /// By its stream's ARN and its name.
+    /// By the stream's ARN and the consumer's name.
     Name(StreamArn, &'a str),
 }
 
-/// From the three members. They may all be there if they agree; the ARN alone, or the two others, do.
-/// AWS documents the rule and not what it answers.
+/// Combines the three members. Either the consumer ARN or the other two are required, and all that are present must
+/// agree. AWS documents the rule but not the error.
 fn reference<'a>(
     stream_arn: Option<&str>,
     name: Option<&'a str>,
@@ -101,12 +101,12 @@ macro_rules! by_reference {
             input! {
                 $(#[$doc])*
                 pub struct $name {
-                    /// Its stream's ARN.
+                    /// The stream's ARN.
                     #[serde(rename = "StreamARN")]
                     pub stream_arn: Option<String>,
-                    /// Its name.
+                    /// The consumer's name.
                     pub consumer_name: Option<String>,
-                    /// Its own ARN.
+                    /// The consumer's ARN.
                     #[serde(rename = "ConsumerARN")]
                     pub consumer_arn: Option<String>,
                     /// Reserved by AWS; ignored.
@@ -115,7 +115,7 @@ macro_rules! by_reference {
             }
 
             impl $name {
-                /// Which consumer is meant.
+                /// The consumer that the request addresses.
                 pub fn consumer(&self) -> Result<ConsumerReference<'_>, KinesisError> {
                     reference(
                         self.stream_arn.as_deref(),
@@ -144,14 +144,14 @@ macro_rules! by_reference {
 by_reference! {
     /// Deregisters a consumer.
     DeregisterStreamConsumerRequest;
-    /// Asks for a consumer.
+    /// Describes a consumer.
     DescribeStreamConsumerRequest;
 }
 
 output! {
     /// The consumer.
     pub struct DescribeStreamConsumerResponse {
-        /// It, with its stream's ARN.
+        /// The consumer, including its stream's ARN.
         pub consumer_description: Consumer,
     }
 }
@@ -159,16 +159,16 @@ output! {
 impl Answer for DescribeStreamConsumerResponse {}
 
 input! {
-    /// Asks for a page of a stream's consumers.
+    /// Requests a page of a stream's consumers.
     pub struct ListStreamConsumersRequest {
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
-        /// What the page before gave.
+        /// The token from the previous page.
         pub next_token: Option<String>,
-        /// Consumers of the page, 1 to 10,000, of which AWS gives 100 at most.
+        /// The page size, from 1 to 10,000. AWS returns at most 100.
         pub max_results: Option<i64>,
-        /// Tells the stream from an earlier one of its name.
+        /// Distinguishes streams that reuse a name.
         pub stream_creation_timestamp: Option<EpochTime>,
         /// Reserved by AWS; ignored.
         pub stream_id: Option<String>,
@@ -191,14 +191,14 @@ impl Shape for ListStreamConsumersRequest {
 output! {
     /// A page of consumers.
     pub struct ListStreamConsumersResponse {
-        /// They, by name.
+        /// The consumers, sorted by name.
         pub consumers: Vec<Consumer>,
-        /// Set if there are more.
+        /// The token for the next page, if there is one.
         pub next_token: Option<String>,
     }
 }
 
-/// Bytes of one consumer in JSON.
+/// The estimated JSON size of one consumer.
 const CONSUMER_BYTES: usize = 320;
 
 impl Answer for ListStreamConsumersResponse {

@@ -11,20 +11,20 @@ use super::{KinesisError, RecordDistributionStrategy, Shape, StreamMode, Violati
 use crate::codec::constraint::Constraints;
 
 input! {
-    /// Makes a stream.
+    /// Creates a stream.
     pub struct CreateStreamRequest {
-        /// Its name.
+        /// The stream's name.
         pub stream_name: Option<String>,
-        /// Shards of a provisioned stream. Without it and without a mode the stream is one in on-demand mode.
+        /// The shard count of a provisioned stream. If this and the mode are absent, the stream is on-demand.
         pub shard_count: Option<i64>,
-        /// Who decides how many shards it has.
+        /// The capacity mode.
         pub stream_mode_details: Option<StreamModeInput>,
-        /// Its tags.
+        /// The tags.
         pub tags: Option<BTreeMap<String, String>>,
-        /// The rate that an on-demand stream shall be ready for, in MiB/s.
+        /// The warm throughput of an on-demand stream, in MiB/s.
         #[serde(rename = "WarmThroughputMiBps")]
         pub warm_throughput_mibps: Option<i64>,
-        /// The greatest record that it takes, in KiB.
+        /// The maximum record size in KiB.
         #[serde(rename = "MaxRecordSizeInKiB")]
         pub max_record_size_kib: Option<i64>,
         /// A [`RecordDistributionStrategy`] of an on-demand stream.
@@ -33,8 +33,8 @@ input! {
 }
 
 impl CreateStreamRequest {
-    /// The mode. Who says nothing of it means a provisioned stream, as all did before there were others, if there is a
-    /// number of shards; if there is none, AWS makes the four of a stream in on-demand mode.
+    /// The capacity mode. If none is specified, a request with a shard count creates a provisioned stream, and one
+    /// without creates an on-demand stream with four shards, as on AWS.
     pub fn mode(&self) -> StreamMode {
         match &self.stream_mode_details {
             Some(details) => {
@@ -46,7 +46,8 @@ impl CreateStreamRequest {
         }
     }
 
-    /// What does not go with the mode. Recorded, but for the exception's name where a distribution strategy is refused.
+    /// The error message for a member that conflicts with the mode. Recorded from AWS, except for the exception type
+    /// when a distribution strategy is rejected.
     fn mismatch(&self) -> Option<&'static str> {
         match self.mode() {
             StreamMode::OnDemand => self

@@ -6,7 +6,7 @@ use crate::codec::constraint::Constraints;
 stream_input! {
     /// Deletes a stream and all that it holds.
     pub struct DeleteStreamRequest {
-        /// Whether its consumers are deregistered, where it would be refused if it has any.
+        /// Whether to deregister the stream's consumers. Otherwise a stream with consumers cannot be deleted.
         pub enforce_consumer_deletion: Option<bool>,
     }
 }

@@ -10,11 +10,11 @@ use super::{EncryptionType, EnhancedMetrics, Shard, StreamModeDetails, StreamSta
 use crate::codec::constraint::Constraints;
 
 stream_input! {
-    /// Asks for a stream and a page of its shards.
+    /// Requests a stream and a page of its shards.
     pub struct DescribeStreamRequest {
-        /// Shards of the page, 1 to 10,000, of which AWS gives 100 at most.
+        /// The page size, from 1 to 10,000. AWS returns at most 100.
         pub limit: Option<i64>,
-        /// The last shard of the page before.
+        /// The last shard of the previous page.
         pub exclusive_start_shard_id: Option<String>,
     }
 }
@@ -31,7 +31,7 @@ stream_shape!(DescribeStreamRequest, |request, violations| {
 output! {
     /// The stream.
     pub struct DescribeStreamResponse {
-        /// It.
+        /// The stream's description.
         pub stream_description: StreamDescription,
     }
 }
@@ -39,33 +39,33 @@ output! {
 output! {
     /// A stream and a page of its shards.
     pub struct StreamDescription {
-        /// Its name.
+        /// The stream's name.
         pub stream_name: String,
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: String,
-        /// What it is doing.
+        /// The current status.
         pub stream_status: StreamStatus,
-        /// Its mode.
+        /// The capacity mode.
         pub stream_mode_details: Option<StreamModeDetails>,
         /// The page, in the order of the shards' ids.
         pub shards: Vec<Shard>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         pub has_more_shards: bool,
-        /// For how long it keeps a record, in hours.
+        /// The retention period in hours.
         pub retention_period_hours: u32,
-        /// When it was made.
+        /// The creation time.
         pub stream_creation_timestamp: EpochTime,
-        /// One element, with the metrics that are kept for each shard.
+        /// One element, with the enabled shard-level metrics.
         pub enhanced_monitoring: Vec<EnhancedMetrics>,
-        /// Whether it is encrypted.
+        /// The encryption type.
         pub encryption_type: Option<EncryptionType>,
-        /// With which key.
+        /// The KMS key.
         pub key_id: Option<String>,
     }
 }
 
-/// Bytes of one shard in JSON.
+/// The estimated JSON size of one shard.
 const SHARD_BYTES: usize = 384;
 
 impl Answer for DescribeStreamResponse {

@@ -11,7 +11,7 @@ use super::{
 use crate::codec::constraint::Constraints;
 
 stream_input! {
-    /// Asks for a stream without its shards.
+    /// Requests a stream without its shards.
     pub struct DescribeStreamSummaryRequest {}
 }
 
@@ -20,48 +20,48 @@ stream_shape!(DescribeStreamSummaryRequest, |_request, _violations| {});
 output! {
     /// The stream.
     pub struct DescribeStreamSummaryResponse {
-        /// It.
+        /// The stream's summary.
         pub stream_description_summary: StreamDescriptionSummary,
     }
 }
 
 output! {
-    /// A stream without its shards. The model has a `StreamId` too, which must never be told: an SDK that
-    /// has one no longer goes to the endpoint that it was given.
+    /// A stream without its shards. The model's `StreamId` must never be returned: an SDK that receives one stops using
+    /// the configured endpoint.
     pub struct StreamDescriptionSummary {
-        /// Its name.
+        /// The stream's name.
         pub stream_name: String,
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: String,
-        /// What it is doing.
+        /// The current status.
         pub stream_status: StreamStatus,
-        /// Its mode.
+        /// The capacity mode.
         pub stream_mode_details: Option<StreamModeDetails>,
-        /// For how long it keeps a record, in hours.
+        /// The retention period in hours.
         pub retention_period_hours: u32,
-        /// When it was made.
+        /// The creation time.
         pub stream_creation_timestamp: EpochTime,
-        /// One element, with the metrics that are kept for each shard.
+        /// One element, with the enabled shard-level metrics.
         pub enhanced_monitoring: Vec<EnhancedMetrics>,
-        /// Whether it is encrypted.
+        /// The encryption type.
         pub encryption_type: Option<EncryptionType>,
-        /// With which key.
+        /// The KMS key.
         pub key_id: Option<String>,
-        /// Shards that take records.
+        /// The number of open shards.
         pub open_shard_count: u32,
         /// Consumers with enhanced fan-out.
         pub consumer_count: Option<u32>,
-        /// The rate that it is ready for.
+        /// The warm throughput.
         pub warm_throughput: Option<WarmThroughput>,
-        /// The greatest record that it takes, in KiB.
+        /// The maximum record size in KiB.
         #[serde(rename = "MaxRecordSizeInKiB")]
         pub max_record_size_kib: Option<u32>,
-        /// What decides to which shard a record goes, of a stream in on-demand mode.
+        /// The record distribution strategy of an on-demand stream.
         pub record_distribution_strategy: Option<RecordDistributionStrategy>,
-        /// Channels.
+        /// The number of channels.
         pub channel_count: u32,
-        /// Queues.
+        /// The number of queues.
         pub queue_count: u32,
     }
 }

@@ -1,4 +1,4 @@
-//! What several actions tell of streams, shards and consumers.
+//! Descriptions of streams, shards and consumers that several responses share.
 
 use levada_wire::model::{input, output, values};
 use levada_wire::protocol::member::EpochTime;
@@ -6,9 +6,9 @@ use levada_wire::protocol::member::EpochTime;
 use super::{HashKey, SequenceNumber, Shape, ShardId, Violations};
 
 values! {
-    /// What a stream is doing.
+    /// The status of a stream.
     pub enum StreamStatus {
-        /// Being made.
+        /// Being created.
         #[default]
         Creating = "CREATING",
         /// Being deleted.
@@ -21,29 +21,29 @@ values! {
 }
 
 values! {
-    /// Who decides how many shards a stream has.
+    /// The capacity mode of a stream.
     pub enum StreamMode {
-        /// The service.
+        /// The service scales the shard count.
         OnDemand = "ON_DEMAND",
-        /// Its owner.
+        /// The owner sets the shard count.
         #[default]
         Provisioned = "PROVISIONED",
     }
 }
 
 values! {
-    /// Whether a stream is encrypted with a key of its owner's.
+    /// Whether a stream is encrypted with a KMS key.
     pub enum EncryptionType {
-        /// It is not.
+        /// Not encrypted.
         #[default]
         None = "NONE",
-        /// It is.
+        /// Encrypted with a KMS key.
         Kms = "KMS",
     }
 }
 
 values! {
-    /// What a consumer is doing.
+    /// The status of a consumer.
     pub enum ConsumerStatus {
         /// Being registered.
         #[default]
@@ -56,7 +56,7 @@ values! {
 }
 
 values! {
-    /// A metric that is kept for each shard.
+    /// A shard-level metric.
     pub enum MetricsName {
         /// Bytes put.
         #[default]
@@ -71,7 +71,7 @@ values! {
         WriteProvisionedThroughputExceeded = "WriteProvisionedThroughputExceeded",
         /// Reads that were throttled.
         ReadProvisionedThroughputExceeded = "ReadProvisionedThroughputExceeded",
-        /// How old the last record read was.
+        /// The age of the last record read.
         IteratorAgeMilliseconds = "IteratorAgeMilliseconds",
         /// All of these.
         All = "ALL",
@@ -79,18 +79,18 @@ values! {
 }
 
 values! {
-    /// What decides to which shard a record goes.
+    /// How records are assigned to shards.
     pub enum RecordDistributionStrategy {
-        /// The service.
+        /// The service chooses the shard.
         Auto = "AUTO",
-        /// The record's partition key.
+        /// The record's partition key determines the shard.
         #[default]
         UserPartitionKey = "USER_PARTITION_KEY",
     }
 }
 
 input! {
-    /// The mode of a stream that a request asks for.
+    /// The requested capacity mode.
     pub struct StreamModeInput {
         /// A [`StreamMode`].
         pub stream_mode: Option<String>,
@@ -114,21 +114,21 @@ output! {
 }
 
 output! {
-    /// The hash keys that a shard takes, both ends included.
+    /// The inclusive range of hash keys that a shard owns.
     pub struct HashKeyRange {
-        /// The least.
+        /// The lowest hash key.
         pub starting_hash_key: HashKey,
-        /// The greatest.
+        /// The highest hash key.
         pub ending_hash_key: HashKey,
     }
 }
 
 output! {
-    /// The records that a shard has held.
+    /// The range of sequence numbers in a shard.
     pub struct SequenceNumberRange {
-        /// The first possible.
+        /// The lowest possible sequence number.
         pub starting_sequence_number: SequenceNumber,
-        /// The last possible, of a shard that is closed.
+        /// The highest possible sequence number, if the shard is closed.
         pub ending_sequence_number: Option<SequenceNumber>,
     }
 }
@@ -136,33 +136,33 @@ output! {
 output! {
     /// A shard.
     pub struct Shard {
-        /// Its id.
+        /// The shard's ID.
         pub shard_id: ShardId,
-        /// The shard that it came from, if it was not made with the stream.
+        /// The parent shard, unless the shard was created with the stream.
         pub parent_shard_id: Option<ShardId>,
-        /// The other shard that it came from, if it came from a merge.
+        /// The second parent, if the shard resulted from a merge.
         pub adjacent_parent_shard_id: Option<ShardId>,
-        /// What it takes, or took.
+        /// The shard's hash key range.
         pub hash_key_range: HashKeyRange,
-        /// What it holds, or held.
+        /// The shard's sequence number range.
         pub sequence_number_range: SequenceNumberRange,
     }
 }
 
 output! {
-    /// A shard that goes on where the one that was read ended.
+    /// A successor of a shard that was read to its end.
     pub struct ChildShard {
-        /// Its id.
+        /// The shard's ID.
         pub shard_id: ShardId,
-        /// Those that it came from. Must not be empty: KCL refuses such a child.
+        /// The parent shards. KCL rejects a child without parents.
         pub parent_shards: Vec<ShardId>,
-        /// What it takes.
+        /// The shard's hash key range.
         pub hash_key_range: HashKeyRange,
     }
 }
 
 output! {
-    /// The metrics that are kept for each shard.
+    /// The enabled shard-level metrics.
     pub struct EnhancedMetrics {
         /// Their names.
         pub shard_level_metrics: Vec<MetricsName>,
@@ -170,12 +170,12 @@ output! {
 }
 
 output! {
-    /// The rate that an on-demand stream is ready for.
+    /// The warm throughput of an on-demand stream.
     pub struct WarmThroughput {
-        /// What was asked for, in MiB/s.
+        /// The requested throughput, in MiB/s.
         #[serde(rename = "TargetMiBps")]
         pub target_mibps: Option<u32>,
-        /// What there is, in MiB/s.
+        /// The current throughput, in MiB/s.
         #[serde(rename = "CurrentMiBps")]
         pub current_mibps: Option<u32>,
     }
@@ -184,12 +184,12 @@ output! {
 output! {
     /// A consumer with enhanced fan-out.
     pub struct Consumer {
-        /// Its name.
+        /// The consumer's name.
         pub consumer_name: String,
-        /// Its ARN.
+        /// The consumer's ARN.
         #[serde(rename = "ConsumerARN")]
         pub consumer_arn: String,
-        /// What it is doing.
+        /// The current status.
         pub consumer_status: ConsumerStatus,
         /// When it was registered.
         pub consumer_creation_timestamp: EpochTime,

@@ -28,8 +28,8 @@ macro_rules! encryption {
 }
 
 encryption! {
-    /// Encrypts the records that come from now on.
+    /// Starts encrypting new records.
     StartStreamEncryptionRequest;
-    /// No longer encrypts them.
+    /// Stops encrypting new records.
     StopStreamEncryptionRequest;
 }

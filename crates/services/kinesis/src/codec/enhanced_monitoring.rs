@@ -13,7 +13,7 @@ macro_rules! enhanced_monitoring {
             stream_input! {
                 $(#[$doc])*
                 pub struct $name {
-                    /// Of [`MetricsName`], 1 to 7.
+                    /// Between 1 and 7 [`MetricsName`] values.
                     pub shard_level_metrics: Option<Vec<String>>,
                 }
             }
@@ -28,20 +28,20 @@ macro_rules! enhanced_monitoring {
 }
 
 enhanced_monitoring! {
-    /// Keeps metrics for each shard.
+    /// Enables shard-level metrics.
     EnableEnhancedMonitoringRequest;
-    /// No longer keeps them.
+    /// Disables shard-level metrics.
     DisableEnhancedMonitoringRequest;
 }
 
 output! {
-    /// What is being done.
+    /// The enabled metrics before and after the change.
     pub struct EnhancedMonitoringResponse {
         /// The stream's name.
         pub stream_name: String,
-        /// What was kept.
+        /// The metrics that were enabled before the change.
         pub current_shard_level_metrics: Vec<MetricsName>,
-        /// What will be.
+        /// The metrics that are enabled after the change.
         pub desired_shard_level_metrics: Vec<MetricsName>,
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]

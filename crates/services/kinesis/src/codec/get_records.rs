@@ -10,16 +10,16 @@ use super::{ChildShard, EncryptionType, SequenceNumber, Shape, Violations};
 use crate::codec::constraint::Constraints;
 
 input! {
-    /// Reads a shard from a place.
+    /// Reads records from a position in a shard.
     pub struct GetRecordsRequest {
-        /// The place, as [`super::GetShardIteratorResponse`] or the last read gave it.
+        /// The iterator from [`super::GetShardIteratorResponse`] or from the previous read.
         pub shard_iterator: Option<String>,
-        /// Records, 1 to 10,000.
+        /// The maximum number of records, from 1 to 10,000.
         pub limit: Option<i64>,
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
-        /// Whether only the call is judged.
+        /// Whether to only validate and authorize the request.
         pub dry_run: Option<bool>,
         /// Reserved by AWS; ignored.
         pub stream_id: Option<String>,
@@ -40,16 +40,16 @@ impl Shape for GetRecordsRequest {
 }
 
 output! {
-    /// What was read. At the end of a closed shard the next iterator is absent *and* there are child shards;
-    /// before it neither is so. KCL refuses mixtures.
+    /// The records that were read. At the end of a closed shard, the next iterator is absent *and* there are child
+    /// shards; before the end, neither is true. KCL rejects any other combination.
     pub struct GetRecordsResponse {
-        /// They, in their order.
+        /// The records, in order.
         pub records: Vec<Record>,
-        /// Where to go on, unless the shard ends here.
+        /// The iterator for the next read, unless the shard has ended.
         pub next_shard_iterator: Option<String>,
-        /// How old the last record is, in milliseconds; 0 if it is the newest.
+        /// The age of the last record in milliseconds, or 0 if it is the newest.
         pub millis_behind_latest: Option<u64>,
-        /// Where the records go on after the shard's end.
+        /// The child shards, once the shard has ended.
         pub child_shards: Option<Vec<ChildShard>>,
     }
 }
@@ -57,21 +57,21 @@ output! {
 output! {
     /// A record.
     pub struct Record {
-        /// Its place in its shard.
+        /// The record's sequence number.
         pub sequence_number: SequenceNumber,
-        /// When it came, to about a second.
+        /// The arrival time, accurate to about a second.
         pub approximate_arrival_timestamp: Option<EpochTime>,
-        /// It.
+        /// The record's data.
         pub data: Blob,
-        /// Its key.
+        /// The partition key.
         pub partition_key: Option<String>,
-        /// Whether it is encrypted.
+        /// The encryption type.
         pub encryption_type: Option<EncryptionType>,
     }
 }
 
 impl Record {
-    /// A guess at its size in JSON, in bytes.
+    /// The estimated size in JSON, in bytes.
     pub(super) fn size_hint(&self) -> usize {
         let key = self.partition_key.as_ref().map_or(0, String::len);
         256 + key + self.data.0.len().div_ceil(3) * 4

@@ -11,23 +11,23 @@ use super::{KinesisError, Position, ShardIteratorType};
 use crate::codec::constraint::Constraints;
 
 stream_input! {
-    /// Asks for a place in a shard, to read from.
+    /// Requests an iterator for a position in a shard.
     pub struct GetShardIteratorRequest {
         /// The shard.
         pub shard_id: Option<String>,
         /// A [`ShardIteratorType`].
         pub shard_iterator_type: Option<String>,
-        /// Of `AT_SEQUENCE_NUMBER` and `AFTER_SEQUENCE_NUMBER`.
+        /// The sequence number, for `AT_SEQUENCE_NUMBER` and `AFTER_SEQUENCE_NUMBER`.
         pub starting_sequence_number: Option<Printed>,
-        /// Of `AT_TIMESTAMP`.
+        /// The time, for `AT_TIMESTAMP`.
         pub timestamp: Option<EpochTime>,
-        /// Whether only the call is judged.
+        /// Whether to only validate and authorize the request.
         pub dry_run: Option<bool>,
     }
 }
 
 impl GetShardIteratorRequest {
-    /// From where it is read.
+    /// The validated starting position.
     pub fn position(&self) -> Result<Position<'_>, KinesisError> {
         let members = PositionMembers {
             kind: self.shard_iterator_type.as_deref(),
@@ -54,9 +54,9 @@ stream_shape!(
 );
 
 output! {
-    /// The place.
+    /// The response with the iterator.
     pub struct GetShardIteratorResponse {
-        /// An opaque text of at most 512 characters, good for 5 minutes.
+        /// An opaque token of at most 512 characters, valid for 5 minutes.
         pub shard_iterator: String,
     }
 }

@@ -6,26 +6,26 @@ use super::Shape;
 use super::shape::Answer;
 
 input! {
-    /// Asks for the account's bounds.
+    /// Requests the account's limits.
     pub struct DescribeLimitsRequest {}
 }
 
 impl Shape for DescribeLimitsRequest {}
 
 output! {
-    /// The bounds, and what is taken of them.
+    /// The account's limits and current usage.
     pub struct DescribeLimitsResponse {
         /// Open shards that provisioned streams may have together.
         pub shard_limit: u32,
-        /// Those that they have.
+        /// The number of open shards in provisioned streams.
         pub open_shard_count: u32,
-        /// On-demand streams.
+        /// The number of on-demand streams.
         pub on_demand_stream_count: u32,
-        /// How many there may be.
+        /// The maximum number of on-demand streams.
         pub on_demand_stream_count_limit: u32,
-        /// Channels, of which there are none.
+        /// The number of channels. Always reported as 0.
         pub channel_count: u32,
-        /// How many there may be: none either.
+        /// The maximum number of channels. Always reported as 0.
         pub channel_count_limit: u32,
     }
 }

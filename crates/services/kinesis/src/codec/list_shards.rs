@@ -10,23 +10,23 @@ use super::{KinesisError, Shape, Shard, StreamReference, Violations};
 use crate::codec::constraint::Constraints;
 
 input! {
-    /// Asks for a page of a stream's shards. A token stands for all but the size of the page. What is said beside it, as
-    /// clients do that page by the request before, must be of the stream that the token is of, and is not looked at else.
+    /// Requests a page of a stream's shards. A page token replaces all members except the page size. Some clients
+    /// repeat the other members: they must identify the token's stream, and are otherwise ignored.
     pub struct ListShardsRequest {
         /// The stream's name.
         pub stream_name: Option<String>,
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
-        /// What the page before gave.
+        /// The token from the previous page.
         pub next_token: Option<String>,
-        /// The last shard that the caller knows.
+        /// The shard after which the page starts.
         pub exclusive_start_shard_id: Option<String>,
-        /// Shards of the page, 1 to 10,000, of which AWS gives 1,000 at most.
+        /// The page size, from 1 to 10,000. AWS returns at most 1,000.
         pub max_results: Option<i64>,
-        /// Tells the stream from an earlier one of its name.
+        /// Distinguishes streams that reuse a name.
         pub stream_creation_timestamp: Option<EpochTime>,
-        /// Which shards.
+        /// The filter on shards.
         pub shard_filter: Option<ShardFilterInput>,
         /// Reserved by AWS; ignored.
         pub stream_id: Option<String>,
@@ -34,14 +34,14 @@ input! {
 }
 
 input! {
-    /// Which shards a listing has.
+    /// A shard filter as it appears in a request.
     pub struct ShardFilterInput {
         /// A [`ShardFilterType`].
         #[serde(rename = "Type")]
         pub kind: Option<String>,
-        /// Of `AFTER_SHARD_ID`.
+        /// The shard ID, for `AFTER_SHARD_ID`.
         pub shard_id: Option<String>,
-        /// Of `AT_TIMESTAMP` and `FROM_TIMESTAMP`.
+        /// The time, for `AT_TIMESTAMP` and `FROM_TIMESTAMP`.
         pub timestamp: Option<EpochTime>,
     }
 }
@@ -53,37 +53,37 @@ values! {
         AfterShardId = "AFTER_SHARD_ID",
         /// Shards that were open at the oldest record.
         AtTrimHorizon = "AT_TRIM_HORIZON",
-        /// All that there are.
+        /// All retained shards.
         FromTrimHorizon = "FROM_TRIM_HORIZON",
         /// Shards that are open.
         #[default]
         AtLatest = "AT_LATEST",
         /// Shards that were open at a time.
         AtTimestamp = "AT_TIMESTAMP",
-        /// Those, and all that came later.
+        /// Shards that were open at a time, and all later ones.
         FromTimestamp = "FROM_TIMESTAMP",
     }
 }
 
-/// Which shards a listing has.
+/// A validated shard filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShardFilter<'a> {
-    /// Those after this one, as the caller writes it.
+    /// Shards after this ID, which is not parsed yet.
     AfterShardId(&'a str),
-    /// Those that were open at the oldest record.
+    /// Shards that were open at the oldest record.
     AtTrimHorizon,
-    /// All that there are.
+    /// All retained shards.
     FromTrimHorizon,
-    /// Those that are open.
+    /// Open shards.
     AtLatest,
-    /// Those that were open then.
+    /// Shards that were open at this time.
     AtTimestamp(EpochTime),
-    /// Those that were open then, and all that came later.
+    /// Shards that were open at this time, and all later ones.
     FromTimestamp(EpochTime),
 }
 
 impl ShardFilterInput {
-    /// The filter, if its members go together.
+    /// Converts the filter. Fails if a member that its type requires is missing.
     fn filter(&self) -> Result<ShardFilter<'_>, KinesisError> {
         let kind = self.kind.as_deref().and_then(ShardFilterType::from_name);
         let kind = kind.unwrap_or_default();
@@ -93,7 +93,7 @@ impl ShardFilterInput {
             )
         });
         let shard_id = self.shard_id.as_deref().ok_or_else(|| {
-            // After the model of the other.
+            // This message is modeled on the one for a missing timestamp.
             KinesisError::invalid_argument(
                 "ShardId must be provided when the ShardFilter Type is AFTER_SHARD_ID.",
             )
@@ -110,7 +110,7 @@ impl ShardFilterInput {
 }
 
 impl ListShardsRequest {
-    /// The filter; `None` if all shards are asked for.
+    /// The filter, or `None` to list all shards.
     pub fn filter(&self) -> Result<Option<ShardFilter<'_>>, KinesisError> {
         self.shard_filter
             .as_ref()
@@ -160,14 +160,14 @@ impl Shape for ListShardsRequest {
 output! {
     /// A page of shards.
     pub struct ListShardsResponse {
-        /// They, in the order of their ids.
+        /// The shards, sorted by ID.
         pub shards: Vec<Shard>,
-        /// Set if there are more.
+        /// The token for the next page, if there is one.
         pub next_token: Option<String>,
     }
 }
 
-/// Bytes of one shard in JSON.
+/// The estimated JSON size of one shard.
 const SHARD_BYTES: usize = 384;
 
 impl Answer for ListShardsResponse {

@@ -9,13 +9,13 @@ use super::shape::Answer;
 use super::{Shape, StreamModeDetails, StreamStatus, Violations};
 
 input! {
-    /// Asks for a page of the caller's streams, by name.
+    /// Requests a page of the caller's streams, by name.
     pub struct ListStreamsRequest {
-        /// Streams of the page, 1 to 10,000, of which AWS gives 100 at most.
+        /// The page size, from 1 to 10,000. AWS returns at most 100.
         pub limit: Option<i64>,
-        /// The last name of the page before.
+        /// The last name of the previous page.
         pub exclusive_start_stream_name: Option<String>,
-        /// What the page before gave.
+        /// The token from the previous page.
         pub next_token: Option<String>,
     }
 }
@@ -37,33 +37,33 @@ output! {
     pub struct ListStreamsResponse {
         /// Their names.
         pub stream_names: Vec<String>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         pub has_more_streams: bool,
-        /// Set if there are.
+        /// The token for the next page, if there is one.
         pub next_token: Option<String>,
-        /// The same streams, in some words more.
+        /// Summaries of the same streams.
         pub stream_summaries: Vec<StreamSummary>,
     }
 }
 
 output! {
-    /// A stream in few words.
+    /// A summary of a stream.
     pub struct StreamSummary {
-        /// Its name.
+        /// The stream's name.
         pub stream_name: String,
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: String,
-        /// What it is doing.
+        /// The current status.
         pub stream_status: StreamStatus,
-        /// Its mode.
+        /// The capacity mode.
         pub stream_mode_details: Option<StreamModeDetails>,
-        /// When it was made.
+        /// The creation time.
         pub stream_creation_timestamp: Option<EpochTime>,
     }
 }
 
-/// Bytes of one stream in JSON.
+/// The estimated JSON size of one stream.
 const STREAM_BYTES: usize = 320;
 
 impl Answer for ListStreamsResponse {

@@ -5,11 +5,11 @@ use super::shape::{stream_input, stream_shape};
 use crate::codec::constraint::Constraints;
 
 stream_input! {
-    /// Closes two neighbours and opens one in their place.
+    /// Merges two adjacent shards into a new one.
     pub struct MergeShardsRequest {
-        /// One.
+        /// The ID of the first shard.
         pub shard_to_merge: Option<String>,
-        /// The other.
+        /// The ID of the adjacent shard.
         pub adjacent_shard_to_merge: Option<String>,
     }
 }

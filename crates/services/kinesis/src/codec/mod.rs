@@ -1,9 +1,8 @@
 //! Amazon Kinesis Data Streams, API version 2013-12-02: its actions, errors, and the frames of
 //! `SubscribeToShard`.
 //!
-//! One file per action, or per handful of actions that are alike, holds requests, answers and the
-//! validation that needs no stream. Iterators and page tokens are opaque texts, whose meaning is the
-//! gateway's.
+//! Each file has the requests, responses and stateless validation of one or a few related actions. Iterators and page
+//! tokens are opaque strings here; the `actions` module interprets them.
 
 mod account_settings;
 mod channels;
@@ -106,7 +105,7 @@ use levada_wire::protocol::{Encoded, Protocol, cbor, encode_document, json};
 
 use shape::Answer;
 
-/// What `X-Amz-Target` begins with, before the dot and the action.
+/// The prefix of `X-Amz-Target`, before the dot and the action.
 pub const TARGET_PREFIX: &str = "Kinesis_20131202";
 
 /// The API.
@@ -151,7 +150,7 @@ macro_rules! actions {
         }
 
         impl Request {
-            /// From the body of a request in JSON or CBOR.
+            /// Decodes a request body in JSON or CBOR.
             pub fn decode(action: Action, protocol: Protocol, body: &[u8]) -> Result<Self, AwsError> {
                 match action {
                     $(Action::$name => document(protocol, body).map(Self::$name),)*
@@ -159,7 +158,7 @@ macro_rules! actions {
                 }
             }
 
-            /// The action that it asks for.
+            /// The requested action.
             pub const fn action(&self) -> Action {
                 match self {
                     $(Self::$name(_) => Action::$name,)*
@@ -175,20 +174,19 @@ macro_rules! actions {
             }
         }
 
-        /// An answer that is whole when it is sent. That of `SubscribeToShard` is not:
-        /// [`subscribe_to_shard`] has its frames.
+        /// A non-streaming response. For the frames of `SubscribeToShard`, see [`subscribe_to_shard`].
         #[derive(Clone, Debug, PartialEq)]
         pub enum Response {
             $(#[doc = concat!("To `", stringify!($name), "`")] $name($response),)*
         }
 
         impl Response {
-            /// A guess at the bytes of the answer.
+            /// The estimated size of the encoded response in bytes.
             pub fn size_hint(&self) -> usize {
                 match self { $(Self::$name(answer) => answer.size_hint(),)* }
             }
 
-            /// Encodes the answer in the protocol that the caller used.
+            /// Encodes the response in the caller's protocol.
             pub fn encode(&self, protocol: Protocol) -> Encoded {
                 match self { $(Self::$name(answer) => encode(answer, protocol),)* }
             }
@@ -261,12 +259,12 @@ actions! {
 }
 
 impl Request {
-    /// Everything that can be said against it without looking at the stream, in AWS's order.
+    /// Runs all checks that do not depend on the stream, in AWS's order.
     pub fn validate(&self) -> Result<(), KinesisError> {
         self.shape().validate()
     }
 
-    /// The stream that it is about, if it says so by a name or an ARN.
+    /// The stream that the request addresses by name or ARN, if any.
     pub fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
         self.shape().stream()
     }

@@ -1,4 +1,4 @@
-//! From where a shard is read: the members of `GetShardIterator` and the structure of `SubscribeToShard`.
+//! The starting position in a shard, as specified in `GetShardIterator` and `SubscribeToShard`.
 
 use levada_wire::model::{Values, values};
 use levada_wire::protocol::member::EpochTime;
@@ -6,38 +6,38 @@ use levada_wire::protocol::member::EpochTime;
 use super::KinesisError;
 
 values! {
-    /// How a position is given. In the order in which AWS lists them.
+    /// The type of a starting position. The variants are in the order in which AWS lists them.
     pub enum ShardIteratorType {
         /// After a record.
         AfterSequenceNumber = "AFTER_SEQUENCE_NUMBER",
-        /// After what is there now.
+        /// After the newest record.
         #[default]
         Latest = "LATEST",
-        /// At the first record of a time, or later.
+        /// At the first record at or after a timestamp.
         AtTimestamp = "AT_TIMESTAMP",
         /// At a record.
         AtSequenceNumber = "AT_SEQUENCE_NUMBER",
-        /// At the oldest record that there is.
+        /// At the oldest retained record.
         TrimHorizon = "TRIM_HORIZON",
     }
 }
 
-/// From where a shard is read. Whether a sequence number is one is said where the shard is known.
+/// A starting position. The sequence number is validated later, once the shard is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position<'a> {
-    /// From that record on.
+    /// Starts at this record.
     AtSequenceNumber(&'a str),
-    /// From the one after it.
+    /// Starts after this record.
     AfterSequenceNumber(&'a str),
-    /// From the first that arrived at that time or later.
+    /// Starts at the first record that arrived at or after this time.
     AtTimestamp(EpochTime),
-    /// From the oldest.
+    /// Starts at the oldest record.
     TrimHorizon,
-    /// From the next that will come.
+    /// Starts after the newest record.
     Latest,
 }
 
-/// A position as a request gives it. The type has been found to be one of the set.
+/// The request members that specify a position. The type has already been validated.
 pub(super) struct PositionMembers<'a> {
     pub(super) kind: Option<&'a str>,
     pub(super) number: Option<&'a str>,
@@ -45,7 +45,7 @@ pub(super) struct PositionMembers<'a> {
 }
 
 impl<'a> PositionMembers<'a> {
-    /// The position, if the members go together.
+    /// Returns the position, or an error if the members conflict.
     pub(super) fn position(&self) -> Result<Position<'a>, KinesisError> {
         let kind = self
             .kind
@@ -75,7 +75,7 @@ impl<'a> PositionMembers<'a> {
     }
 }
 
-/// `SubscribeToShard` has another name for the member, and is answered in the same words.
+/// The error for conflicting members. `SubscribeToShard` names the member differently, but has the same message.
 fn mismatch(kind: ShardIteratorType, and: &str) -> KinesisError {
     let kind = kind.as_str();
     KinesisError::invalid_argument(format!(

@@ -13,15 +13,15 @@ use crate::codec::constraint::Constraints;
 stream_input! {
     /// Puts one record.
     pub struct PutRecordRequest {
-        /// It; at most the stream's greatest record.
+        /// The record's data, up to the stream's maximum record size.
         pub data: Option<Blob>,
-        /// What decides the shard, 1 to 256 characters. Needed where the service does not.
+        /// The partition key, of 1 to 256 characters. Required unless the service chooses the shard.
         pub partition_key: Option<String>,
-        /// The shard's hash key, where not the partition key's shall be.
+        /// A hash key that overrides the hash of the partition key.
         pub explicit_hash_key: Option<String>,
-        /// A record of the same key after which this one shall stand.
+        /// The sequence number of an earlier record with the same key, which this record must follow.
         pub sequence_number_for_ordering: Option<Printed>,
-        /// Whether the record is not kept and only the call is judged.
+        /// Whether to only validate and authorize the request.
         pub dry_run: Option<bool>,
     }
 }
@@ -32,7 +32,7 @@ impl PutRecordRequest {
         explicit_hash_key(self.explicit_hash_key.as_deref())
     }
 
-    /// What the stream can say against it: how long its data may be, and whether a key must decide the shard.
+    /// Runs the checks that depend on the stream: the record size, and whether a partition key is required.
     pub fn check_for(&self, bytes_max: usize, needs_key: bool) -> Result<(), KinesisError> {
         let mut violations = Violations::default();
         if needs_key {
@@ -43,7 +43,7 @@ impl PutRecordRequest {
     }
 }
 
-/// A hash key that satisfies the pattern, which allows 39 digits of any value.
+/// Parses a hash key that matches the pattern. The pattern allows any 39 digits, so the value may be out of range.
 pub(super) fn explicit_hash_key(text: Option<&str>) -> Result<Option<HashKey>, KinesisError> {
     text.map(|key| {
         key.parse()
@@ -67,13 +67,13 @@ stream_shape!(
 );
 
 output! {
-    /// Where the record stands.
+    /// The shard and sequence number of the stored record.
     pub struct PutRecordResponse {
-        /// Its shard.
+        /// The shard's ID.
         pub shard_id: ShardId,
-        /// Its place there.
+        /// The record's sequence number.
         pub sequence_number: SequenceNumber,
-        /// Whether it is encrypted.
+        /// The encryption type.
         pub encryption_type: Option<EncryptionType>,
     }
 }

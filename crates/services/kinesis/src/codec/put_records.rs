@@ -13,11 +13,11 @@ use super::{
 use crate::codec::constraint::Constraints;
 
 stream_input! {
-    /// Puts records. Some may succeed where others fail.
+    /// Puts several records, which succeed or fail individually.
     pub struct PutRecordsRequest {
-        /// 1 to 500; with their keys 10 MiB at most.
+        /// Between 1 and 500 records, of at most 10 MiB including their keys.
         pub records: Option<Vec<PutRecordsRequestEntry>>,
-        /// Whether the records are not kept and only the call is judged.
+        /// Whether to only validate and authorize the request.
         pub dry_run: Option<bool>,
     }
 }
@@ -25,11 +25,11 @@ stream_input! {
 input! {
     /// One record.
     pub struct PutRecordsRequestEntry {
-        /// It.
+        /// The record's data.
         pub data: Option<Blob>,
-        /// The shard's hash key, where not the partition key's shall be.
+        /// A hash key that overrides the hash of the partition key.
         pub explicit_hash_key: Option<String>,
-        /// What decides the shard, 1 to 256 characters. Needed where the service does not.
+        /// The partition key, of 1 to 256 characters. Required unless the service chooses the shard.
         pub partition_key: Option<String>,
     }
 }
@@ -40,7 +40,7 @@ fn path(number: usize, member: &str) -> String {
 }
 
 impl PutRecordsRequest {
-    /// What the stream can say against it: how long the data of each may be, and whether keys must decide the shards.
+    /// Runs the checks that depend on the stream: the record sizes, and whether partition keys are required.
     pub fn check_for(&self, bytes_max: usize, needs_keys: bool) -> Result<(), KinesisError> {
         let mut violations = Violations::default();
         for (record, n) in self.records.iter().flatten().zip(1..) {
@@ -65,7 +65,7 @@ impl PutRecordsRequestEntry {
         explicit_hash_key(self.explicit_hash_key.as_deref())
     }
 
-    /// What counts against the bounds of records, in bytes.
+    /// The bytes that count toward the request's size limit.
     fn size(&self) -> usize {
         let data = self.data.as_ref().map_or(0, |data| data.0.len());
         data + self.partition_key.as_ref().map_or(0, String::len)
@@ -107,33 +107,33 @@ stream_shape!(
 );
 
 output! {
-    /// What became of the records.
+    /// The result for each record.
     pub struct PutRecordsResponse {
-        /// Those that failed.
+        /// The number of failed records.
         pub failed_record_count: u32,
-        /// One for each record, in their order.
+        /// One result per record, in the order of the request.
         pub records: Vec<PutRecordsResultEntry>,
-        /// Whether they are encrypted.
+        /// The encryption type.
         pub encryption_type: Option<EncryptionType>,
     }
 }
 
 output! {
-    /// What became of one record: where it stands, or why it failed.
+    /// The result for one record: its shard and sequence number, or an error.
     pub struct PutRecordsResultEntry {
-        /// Its place in its shard.
+        /// The record's sequence number.
         pub sequence_number: Option<SequenceNumber>,
-        /// Its shard.
+        /// The shard's ID.
         pub shard_id: Option<ShardId>,
         /// The exception's name.
         pub error_code: Option<&'static str>,
-        /// For people.
+        /// A human-readable message.
         pub error_message: Option<String>,
     }
 }
 
 impl PutRecordsResultEntry {
-    /// A record that is kept.
+    /// The entry for a stored record.
     pub fn kept(shard_id: ShardId, sequence_number: SequenceNumber) -> Self {
         Self {
             sequence_number: Some(sequence_number),
@@ -142,10 +142,10 @@ impl PutRecordsResultEntry {
         }
     }
 
-    /// A record that is not. AWS knows two codes here: too much for the shard, and a failure of its own.
+    /// The entry for a failed record. AWS uses two codes here: throughput exceeded, and internal failure.
     pub fn failed(error: KinesisError) -> Self {
         let code = match error.kind {
-            // In an entry AWS leaves off the end of the name.
+            // AWS omits the `Exception` suffix of this code in an entry.
             KinesisErrorKind::InternalFailure => "InternalFailure",
             kind => kind.name(),
         };
@@ -157,7 +157,7 @@ impl PutRecordsResultEntry {
     }
 }
 
-/// Bytes of one entry in JSON.
+/// The estimated JSON size of one entry.
 const ENTRY_BYTES: usize = 128;
 
 impl Answer for PutRecordsResponse {

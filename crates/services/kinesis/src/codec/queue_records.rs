@@ -1,5 +1,5 @@
-//! Records of queues on streams: receiving, acknowledging, hiding; the same of dead letters, and restoring
-//! these.
+//! The actions that receive, acknowledge and hide the records and dead letters of stream queues, and that restore dead
+//! letters.
 
 use levada_types::limits::{QUEUE_RECORDS_MAX, VISIBILITY_TIMEOUT_SECS_MAX, WAIT_TIME_SECS_MAX};
 use levada_wire::model::{input, output};
@@ -16,11 +16,11 @@ macro_rules! receive {
             queue_input! {
                 $(#[$doc])*
                 pub struct $name {
-                    /// Records, 1 to 10; 10 if it is not given.
+                    /// The maximum number of records, from 1 to 10. The default is 10.
                     pub limit: Option<i64>,
-                    /// For how long it is waited for one, in seconds, 1 to 20; 9 if it is not given.
+                    /// The long-poll time, from 1 to 20 seconds. The default is 9.
                     pub wait_time_seconds: Option<i64>,
-                    /// For how long they are hidden, in seconds, 0 to 43,200; the queue's own if it is not given.
+                    /// The visibility timeout, from 0 to 43,200 seconds. The default is the queue's setting.
                     pub visibility_timeout_seconds: Option<i64>,
                 }
             }
@@ -45,17 +45,17 @@ receive! {
 input! {
     /// A record that was received.
     pub struct ReceiptEntry {
-        /// What the receive gave.
+        /// The receipt handle from the receive.
         pub receipt_handle: Option<String>,
     }
 }
 
 input! {
-    /// A record that was received, and for how long it shall be hidden.
+    /// A received record and its new visibility timeout.
     pub struct VisibilityEntry {
-        /// What the receive gave.
+        /// The receipt handle from the receive.
         pub receipt_handle: Option<String>,
-        /// For how long from now, in seconds; 0 to 43,200.
+        /// The visibility timeout from now, from 0 to 43,200 seconds.
         pub visibility_timeout_seconds: Option<i64>,
     }
 }
@@ -84,7 +84,7 @@ macro_rules! batches {
             queue_input! {
                 $(#[$doc])*
                 pub struct $name {
-                    /// Which records, 1 to 10.
+                    /// Between 1 and 10 records.
                     pub entries: Option<Vec<$entry>>,
                 }
             }
@@ -110,46 +110,46 @@ batches! {
     AcknowledgeDeadLetterQueueRecordsRequest, ReceiptEntry, "AcknowledgeDeadLetterQueueRecordsRequestEntry";
     /// Puts dead letters back into the queue.
     RestoreDeadLetterQueueRecordsRequest, ReceiptEntry, "RestoreDeadLetterQueueRecordsRequestEntry";
-    /// Changes for how long records are hidden.
+    /// Changes the visibility timeout of records.
     UpdateQueueRecordsVisibilityRequest, VisibilityEntry, "UpdateQueueRecordsVisibilityRequestEntry";
-    /// Changes for how long dead letters are hidden.
+    /// Changes the visibility timeout of dead letters.
     UpdateDeadLetterQueueRecordsVisibilityRequest, VisibilityEntry, "UpdateDeadLetterQueueRecordsVisibilityRequestEntry";
 }
 
 output! {
-    /// What was received, of either kind.
+    /// The received records or dead letters.
     pub struct ReceiveQueueRecordsResponse {
-        /// They; none if none came.
+        /// The records. Empty if none arrived in time.
         pub queue_records: Vec<QueueRecord>,
     }
 }
 
 output! {
-    /// A record that a queue gives.
+    /// A record received from a queue.
     pub struct QueueRecord {
-        /// By which it is acknowledged.
+        /// The handle with which to acknowledge the record.
         pub receipt_handle: String,
-        /// Its own id, the same at each receive: 1 to 64 of `[a-z0-9]`.
+        /// The record's ID, which is the same on every receive: 1 to 64 characters of `[a-z0-9]`.
         pub record_id: String,
-        /// Its key.
+        /// The partition key.
         pub partition_key: Option<String>,
-        /// It.
+        /// The record's data.
         pub data: Blob,
-        /// When it came into its stream.
+        /// The time at which the record arrived in the stream.
         pub approximate_arrival_timestamp: EpochTime,
         /// When it was first received.
         pub first_receive_timestamp: EpochTime,
-        /// How often it was, this time counted.
+        /// The number of receives, including this one.
         pub receive_count: u32,
     }
 }
 
 output! {
-    /// What became of the entries, of any kind.
+    /// The results of a batch action on records or dead letters.
     pub struct QueueRecordsBatchResponse {
-        /// Those that succeeded.
+        /// The entries that succeeded.
         pub successful: Vec<BatchResultEntry>,
-        /// Those that did not.
+        /// The entries that failed.
         pub failed: Vec<BatchErrorEntry>,
     }
 }
@@ -157,19 +157,19 @@ output! {
 output! {
     /// An entry that succeeded.
     pub struct BatchResultEntry {
-        /// The entry's.
+        /// The entry's receipt handle.
         pub receipt_handle: String,
     }
 }
 
 output! {
-    /// An entry that did not.
+    /// An entry that failed.
     pub struct BatchErrorEntry {
-        /// The entry's.
+        /// The entry's receipt handle.
         pub receipt_handle: String,
         /// The exception's name.
         pub error_code: &'static str,
-        /// For people.
+        /// A human-readable message.
         pub error_message: Option<String>,
     }
 }

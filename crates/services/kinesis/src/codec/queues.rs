@@ -1,7 +1,6 @@
-//! Queues on streams: making, deleting, describing, listing and changing them. Receiving from them is in
-//! [`super::queue_records`].
+//! The actions that manage stream queues. The actions on their records are in [`super::queue_records`].
 //!
-//! A list of the model's 10,000 streams is longer than a request may have here; the reader refuses it first.
+//! The model allows 10,000 streams per queue, but the deserializer's list limit rejects a list of that length first.
 
 use std::collections::BTreeMap;
 
@@ -22,18 +21,18 @@ named_arn! {
     StreamQueueArn, "queue"
 }
 
-/// The queue that a request is about. It has been found to satisfy the model's loose pattern.
+/// Parses a queue ARN that matches the model's loose pattern.
 pub(super) fn queue_of(arn: Option<&str>) -> Result<StreamQueueArn, KinesisError> {
     let arn = arn.unwrap_or_default();
-    // From memory.
+    // AWS's message, written from memory.
     arn.parse()
         .map_err(|_| KinesisError::invalid_argument(format!("{arn} is not a valid QueueARN.")))
 }
 
 values! {
-    /// What a queue is doing.
+    /// The status of a queue.
     pub enum QueueStatus {
-        /// Being made.
+        /// Being created.
         #[default]
         Creating = "CREATING",
         /// Ready.
@@ -46,14 +45,14 @@ values! {
 }
 
 values! {
-    /// From where a queue begins to read a stream.
+    /// The type of a queue's starting position in a stream.
     pub enum QueueStartingPositionType {
         /// From the oldest record.
         TrimHorizon = "TRIM_HORIZON",
-        /// From the next that will come.
+        /// After the newest record.
         #[default]
         Latest = "LATEST",
-        /// From the first of a time, or later.
+        /// From the first record at or after a timestamp.
         AtTimestamp = "AT_TIMESTAMP",
     }
 }
@@ -70,57 +69,57 @@ values! {
 }
 
 input! {
-    /// Makes a queue.
+    /// Creates a queue.
     pub struct CreateQueueRequest {
-        /// Its name.
+        /// The queue's name.
         pub queue_name: Option<String>,
         /// The streams that it reads.
         pub stream_configuration_list: Option<Vec<QueueStreamInput>>,
-        /// Its settings.
+        /// The queue's attributes.
         pub queue_attributes: Option<QueueAttributesInput>,
-        /// Its tags.
+        /// The tags.
         pub tags: Option<BTreeMap<String, String>>,
     }
 }
 
 input! {
-    /// A stream that a queue shall read.
+    /// The source stream of a new queue.
     pub struct QueueStreamInput {
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
-        /// From where; `LATEST` if it is not given.
+        /// The starting position. The default is `LATEST`.
         pub starting_position: Option<QueueStartingPositionInput>,
     }
 }
 
 input! {
-    /// From where a queue begins to read a stream.
+    /// The requested starting position of a queue.
     pub struct QueueStartingPositionInput {
         /// A [`QueueStartingPositionType`].
         #[serde(rename = "Type")]
         pub kind: Option<String>,
-        /// Of `AT_TIMESTAMP`.
+        /// The time, for `AT_TIMESTAMP`.
         pub timestamp: Option<EpochTime>,
     }
 }
 
 input! {
-    /// Settings that a queue shall have.
+    /// The requested attributes of a queue.
     pub struct QueueAttributesInput {
-        /// For how long a received record is hidden, in seconds; 0 to 43,200.
+        /// The visibility timeout, from 0 to 43,200 seconds.
         pub visibility_timeout_seconds: Option<i64>,
-        /// What becomes of a record that is received too often.
+        /// The dead-letter configuration.
         pub dead_letter_configuration: Option<DeadLetterInput>,
     }
 }
 
 input! {
-    /// What shall become of a record that is received too often.
+    /// The requested dead-letter configuration.
     pub struct DeadLetterInput {
         /// A [`DeadLetterTargetType`].
         pub target_type: Option<String>,
-        /// How often is not yet too often; 1 to 1,000.
+        /// The number of receives before a record is dead-lettered, from 1 to 1,000.
         pub max_receive_count: Option<i64>,
     }
 }
@@ -187,7 +186,7 @@ queue_input! {
 queue_shape!(DeleteQueueRequest, |_request, violations| {});
 
 queue_input! {
-    /// Asks for a queue.
+    /// Describes a queue.
     pub struct DescribeQueueRequest {}
 }
 
@@ -196,7 +195,7 @@ queue_shape!(DescribeQueueRequest, |_request, violations| {});
 queue_input! {
     /// Changes a queue's settings.
     pub struct UpdateQueueRequest {
-        /// Those that shall change.
+        /// The attributes to change.
         pub queue_attributes: Option<QueueAttributesInput>,
     }
 }
@@ -209,13 +208,13 @@ queue_shape!(UpdateQueueRequest, |request, violations| {
 });
 
 input! {
-    /// Asks for a page of queues.
+    /// Requests a page of queues.
     pub struct ListQueuesRequest {
-        /// Queues of the page, 1 to 10,000.
+        /// The page size, from 1 to 10,000.
         pub max_results: Option<i64>,
-        /// What the page before gave.
+        /// The token from the previous page.
         pub next_token: Option<String>,
-        /// Only those that read one of these streams.
+        /// Restricts the listing to readers of these streams.
         pub stream_filter: Option<Vec<QueueStreamFilter>>,
     }
 }
@@ -223,10 +222,10 @@ input! {
 input! {
     /// A stream whose queues are listed.
     pub struct QueueStreamFilter {
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
-        /// Tells it from an earlier one of its name.
+        /// Distinguishes resources that reuse a name.
         pub stream_creation_timestamp: Option<EpochTime>,
     }
 }
@@ -253,9 +252,9 @@ impl Shape for ListQueuesRequest {
 }
 
 output! {
-    /// The queue, as making, describing and changing it answer.
+    /// The response of `CreateQueue`, `DescribeQueue` and `UpdateQueue`.
     pub struct QueueDescriptionResponse {
-        /// It.
+        /// The queue's description.
         pub queue_description: QueueDescription,
     }
 }
@@ -263,18 +262,18 @@ output! {
 output! {
     /// A queue.
     pub struct QueueDescription {
-        /// Its name.
+        /// The queue's name.
         pub queue_name: String,
-        /// Its ARN.
+        /// The queue's ARN.
         #[serde(rename = "QueueARN")]
         pub queue_arn: String,
-        /// What it is doing.
+        /// The current status.
         pub queue_status: QueueStatus,
-        /// When it was made.
+        /// The creation time.
         pub queue_creation_timestamp: EpochTime,
         /// The streams that it reads.
         pub stream_configuration_list: Vec<QueueStreamConfiguration>,
-        /// Its settings.
+        /// The queue's attributes.
         pub queue_attributes: Option<QueueAttributes>,
     }
 }
@@ -282,21 +281,21 @@ output! {
 output! {
     /// A stream that a queue reads.
     pub struct QueueStreamConfiguration {
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: String,
-        /// From where it began.
+        /// The starting position.
         pub starting_position: Option<QueueStartingPosition>,
     }
 }
 
 output! {
-    /// From where a queue began to read a stream.
+    /// The position at which a queue started to read a stream.
     pub struct QueueStartingPosition {
-        /// How it was given.
+        /// The type of position.
         #[serde(rename = "Type")]
         pub kind: QueueStartingPositionType,
-        /// Of `AT_TIMESTAMP`.
+        /// The time, for `AT_TIMESTAMP`.
         pub timestamp: Option<EpochTime>,
     }
 }
@@ -304,19 +303,19 @@ output! {
 output! {
     /// A queue's settings.
     pub struct QueueAttributes {
-        /// For how long a received record is hidden, in seconds.
+        /// The visibility timeout in seconds.
         pub visibility_timeout_seconds: Option<u32>,
-        /// What becomes of a record that is received too often.
+        /// The dead-letter configuration.
         pub dead_letter_configuration: Option<DeadLetterConfiguration>,
     }
 }
 
 output! {
-    /// What becomes of a record that is received too often.
+    /// The dead-letter configuration.
     pub struct DeadLetterConfiguration {
-        /// Where it goes.
+        /// The destination of dead letters.
         pub target_type: DeadLetterTargetType,
-        /// How often is not yet too often.
+        /// The number of receives before a record is dead-lettered.
         pub max_receive_count: Option<u32>,
     }
 }
@@ -324,24 +323,24 @@ output! {
 output! {
     /// A page of queues.
     pub struct ListQueuesResponse {
-        /// They, by name.
+        /// The queues, sorted by name.
         pub queue_summaries: Vec<QueueSummary>,
-        /// Set if there are more.
+        /// The token for the next page, if there is one.
         pub next_token: Option<String>,
     }
 }
 
 output! {
-    /// A queue in few words.
+    /// A summary of a queue.
     pub struct QueueSummary {
-        /// Its name.
+        /// The queue's name.
         pub queue_name: String,
-        /// Its ARN.
+        /// The queue's ARN.
         #[serde(rename = "QueueARN")]
         pub queue_arn: String,
-        /// What it is doing.
+        /// The current status.
         pub queue_status: QueueStatus,
-        /// When it was made.
+        /// The creation time.
         pub queue_creation_timestamp: EpochTime,
         /// The streams that it reads.
         pub streams: Vec<QueueStreamIdentifier>,
@@ -349,17 +348,17 @@ output! {
 }
 
 output! {
-    /// A stream, told from an earlier one of its name.
+    /// Identifies a stream by its ARN and creation time.
     pub struct QueueStreamIdentifier {
-        /// Its ARN.
+        /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: String,
-        /// When it was made.
+        /// The creation time.
         pub stream_creation_timestamp: EpochTime,
     }
 }
 
-/// Bytes of one stream of a queue in JSON.
+/// The estimated JSON size of one stream of a queue.
 const STREAM_BYTES: usize = 192;
 
 impl Answer for QueueDescriptionResponse {

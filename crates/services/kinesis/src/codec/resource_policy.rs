@@ -8,7 +8,7 @@ use super::{Shape, Violations};
 use crate::codec::constraint::Constraints;
 
 input! {
-    /// Gives a stream or a consumer a policy.
+    /// Attaches a policy to a stream or a consumer.
     pub struct PutResourcePolicyRequest {
         /// The ARN.
         #[serde(rename = "ResourceARN")]
@@ -29,7 +29,7 @@ impl Shape for PutResourcePolicyRequest {
 }
 
 input! {
-    /// Asks for the policy.
+    /// Requests the policy.
     pub struct GetResourcePolicyRequest {
         /// The ARN.
         #[serde(rename = "ResourceARN")]
@@ -49,7 +49,7 @@ impl Shape for GetResourcePolicyRequest {
 output! {
     /// The policy.
     pub struct GetResourcePolicyResponse {
-        /// It, in JSON.
+        /// The policy in JSON.
         pub policy: String,
     }
 }
@@ -61,7 +61,7 @@ impl Answer for GetResourcePolicyResponse {
 }
 
 input! {
-    /// Takes the policy away.
+    /// Deletes the policy.
     pub struct DeleteResourcePolicyRequest {
         /// The ARN.
         #[serde(rename = "ResourceARN")]

@@ -6,7 +6,7 @@ use super::KinesisError;
 use super::shape::{stream_input, stream_shape};
 use crate::codec::constraint::Constraints;
 
-/// A period that some stream may have.
+/// Checks that the retention period is within the service limits.
 fn check(hours: Option<i64>) -> Result<(), KinesisError> {
     let hours = hours.unwrap_or_default();
     let (least, most) = (STREAM_RETENTION_HOURS_MIN, STREAM_RETENTION_HOURS_MAX);
@@ -29,7 +29,7 @@ macro_rules! periods {
             stream_input! {
                 $(#[$doc])*
                 pub struct $name {
-                    /// For how long, in hours; 24 to 8,760.
+                    /// The retention period, from 24 to 8,760 hours.
                     pub retention_period_hours: Option<i64>,
                 }
             }
@@ -50,8 +50,8 @@ macro_rules! periods {
 }
 
 periods! {
-    /// Keeps records for longer.
+    /// Increases the retention period.
     IncreaseStreamRetentionPeriodRequest;
-    /// Keeps records for less long.
+    /// Decreases the retention period.
     DecreaseStreamRetentionPeriodRequest;
 }

@@ -1,5 +1,4 @@
-//! What the shapes of this service share: how a request is declared, checked and read, and how an answer
-//! leaves out what is absent.
+//! The traits and macros that declare and validate Kinesis requests and responses.
 //!
 //! The macros add serde's attributes to what is otherwise an ordinary struct, so that an action's file
 //! holds its members and their bounds and nothing else.
@@ -9,22 +8,22 @@ use serde::Serialize;
 use super::{KinesisError, StreamReference, Violations};
 use crate::codec::constraint::Constraints;
 
-/// What every request can do.
+/// The validation that every request implements.
 pub trait Shape {
-    /// The constraints of the model that it violates.
+    /// Records the violated constraints of the model.
     fn violations(&self, _: &mut Violations) {}
 
-    /// Why it is refused though it violates no constraint, as far as that needs no stream.
+    /// Runs the checks beyond the model's constraints that do not depend on the stream.
     fn refusal(&self) -> Result<(), KinesisError> {
         Ok(())
     }
 
-    /// The stream that it is about, of an action that takes a name or an ARN.
+    /// The stream that the request addresses, for actions that take a name or an ARN.
     fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
         None
     }
 
-    /// Everything that can be said against it without looking at the stream, in AWS's order.
+    /// Runs all checks that do not depend on the stream, in AWS's order.
     fn validate(&self) -> Result<(), KinesisError> {
         let mut violations = Violations::default();
         self.violations(&mut violations);
@@ -34,7 +33,7 @@ pub trait Shape {
     }
 }
 
-/// What an action answers.
+/// The response of an action.
 pub(super) trait Answer: Serialize {
     /// Whether the action has no result, and an empty body.
     const EMPTY: bool = false;
@@ -44,7 +43,7 @@ pub(super) trait Answer: Serialize {
     }
 }
 
-/// The answer of an action that has no result.
+/// The response of an action without output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Empty {}
 
@@ -61,7 +60,7 @@ macro_rules! stream_input {
             $(#[$doc])*
             pub struct $name {
                 $($(#[$member_doc])* pub $member: $kind,)*
-                /// The stream's name; this, the ARN, or both.
+                /// The stream's name. Either this or the ARN is required.
                 pub stream_name: Option<String>,
                 /// The stream's ARN.
                 #[serde(rename = "StreamARN")]
@@ -73,7 +72,7 @@ macro_rules! stream_input {
     };
 }
 
-/// [`Shape`] of a [`stream_input`]: the violations of its own members, and those of the two.
+/// Implements [`Shape`] for a [`stream_input`], checking its own members and the stream's name and ARN.
 macro_rules! stream_shape {
     ($name:ident, |$request:ident, $violations:ident| $own:block $(, $refusal:item)?) => {
         impl crate::codec::Shape for $name {
@@ -99,7 +98,7 @@ macro_rules! stream_shape {
     };
 }
 
-/// An [`input`](levada_wire::model::input) with the member by which most actions on queues find theirs.
+/// An [`input`](levada_wire::model::input) with the `QueueARN` member.
 macro_rules! queue_input {
     ($(#[$doc:meta])* pub struct $name:ident {
         $($(#[$member_doc:meta])* pub $member:ident: $kind:ty,)*
@@ -115,7 +114,7 @@ macro_rules! queue_input {
         }
 
         impl $name {
-            /// Which queue is meant.
+            /// Parses the queue's ARN.
             pub fn queue(
                 &self,
             ) -> Result<crate::codec::StreamQueueArn, crate::codec::KinesisError> {
@@ -125,7 +124,7 @@ macro_rules! queue_input {
     };
 }
 
-/// [`Shape`] of a [`queue_input`]: the violations of its ARN, and those of its own members.
+/// Implements [`Shape`] for a [`queue_input`], checking its ARN and its own members.
 macro_rules! queue_shape {
     ($name:ident, |$request:ident, $violations:ident| $own:block) => {
         impl crate::codec::Shape for $name {

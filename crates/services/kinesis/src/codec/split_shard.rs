@@ -6,17 +6,17 @@ use super::{HashKey, KinesisError};
 use crate::codec::constraint::Constraints;
 
 stream_input! {
-    /// Closes a shard and opens two in its place.
+    /// Splits a shard into two new ones.
     pub struct SplitShardRequest {
         /// The shard.
         pub shard_to_split: Option<String>,
-        /// The least hash key of the upper half.
+        /// The lowest hash key of the upper child shard.
         pub new_starting_hash_key: Option<String>,
     }
 }
 
 impl SplitShardRequest {
-    /// The least hash key of the upper half.
+    /// Parses the lowest hash key of the upper child shard.
     pub fn new_starting_hash_key(&self) -> Result<HashKey, KinesisError> {
         let key = self.new_starting_hash_key.as_deref().unwrap_or_default();
         key.parse()

@@ -1,5 +1,4 @@
-//! Settings of a stream, one action each: its mode, its greatest record, its warm throughput, what decides
-//! to which shard a record goes.
+//! The actions that change a stream's mode, maximum record size, warm throughput and record distribution strategy.
 
 use levada_types::limits::{MAX_RECORD_SIZE_KIB_MAX, MAX_RECORD_SIZE_KIB_MIN};
 use levada_wire::model::{input, output};
@@ -13,14 +12,14 @@ use super::{
 use crate::codec::constraint::Constraints;
 
 input! {
-    /// Changes who decides how many shards a stream has.
+    /// Changes the capacity mode of a stream.
     pub struct UpdateStreamModeRequest {
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: Option<String>,
         /// The mode.
         pub stream_mode_details: Option<StreamModeInput>,
-        /// The rate that an on-demand stream shall be ready for, in MiB/s.
+        /// The warm throughput of an on-demand stream, in MiB/s.
         #[serde(rename = "WarmThroughputMiBps")]
         pub warm_throughput_mibps: Option<i64>,
         /// Reserved by AWS; ignored.
@@ -49,7 +48,7 @@ impl Shape for UpdateStreamModeRequest {
 }
 
 input! {
-    /// Changes the greatest record that a stream takes.
+    /// Changes the maximum record size of a stream.
     pub struct UpdateMaxRecordSizeRequest {
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]
@@ -77,7 +76,7 @@ impl Shape for UpdateMaxRecordSizeRequest {
 }
 
 stream_input! {
-    /// Changes the rate that an on-demand stream is ready for.
+    /// Changes the warm throughput of an on-demand stream.
     pub struct UpdateStreamWarmThroughputRequest {
         /// The rate, in MiB/s.
         #[serde(rename = "WarmThroughputMiBps")]
@@ -95,14 +94,14 @@ stream_shape!(UpdateStreamWarmThroughputRequest, |request, violations| {
 });
 
 output! {
-    /// What is being done.
+    /// The stream and its new warm throughput.
     pub struct UpdateStreamWarmThroughputResponse {
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]
         pub stream_arn: String,
-        /// Its name.
+        /// The stream's name.
         pub stream_name: String,
-        /// The rates.
+        /// The target and current warm throughput.
         pub warm_throughput: WarmThroughput,
     }
 }
@@ -110,7 +109,7 @@ output! {
 impl Answer for UpdateStreamWarmThroughputResponse {}
 
 input! {
-    /// Changes what decides to which shard a record goes.
+    /// Changes how records are assigned to shards.
     pub struct UpdateStreamRecordDistributionStrategyRequest {
         /// The stream's ARN.
         #[serde(rename = "StreamARN")]

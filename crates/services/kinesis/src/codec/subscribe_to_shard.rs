@@ -1,8 +1,8 @@
-//! `SubscribeToShard`: the request, and the frames of its answer, which goes on for 5 minutes.
+//! `SubscribeToShard`: the request, and the frames of its response, which streams for 5 minutes.
 //!
-//! The answer is 200 with the content type of [`event_stream`]. Its first frame must be
-//! [`initial_response`]; then events follow, and an exception ends it. An SDK gives up after 10 s without a
-//! frame, so that an event without records must go out before.
+//! The response has status 200 and the content type of [`event_stream`]. Its first frame must be [`initial_response`].
+//! Events follow, and an exception ends it. SDKs time out after 10 s without a frame, so an empty event must be sent
+//! before that.
 
 use bytes::Bytes;
 use levada_wire::model::{input, output};
@@ -20,16 +20,16 @@ use super::{
 use crate::codec::constraint::Constraints;
 
 input! {
-    /// Has a shard's records sent as they come.
+    /// Subscribes to the records of a shard.
     pub struct SubscribeToShardRequest {
         /// The consumer.
         #[serde(rename = "ConsumerARN")]
         pub consumer_arn: Option<String>,
         /// The shard.
         pub shard_id: Option<String>,
-        /// From where.
+        /// The starting position.
         pub starting_position: Option<StartingPosition>,
-        /// Whether only the call is judged.
+        /// Whether to only validate and authorize the request.
         pub dry_run: Option<bool>,
         /// Reserved by AWS; ignored.
         pub stream_id: Option<String>,
@@ -37,14 +37,14 @@ input! {
 }
 
 input! {
-    /// From where a shard is read.
+    /// The starting position of a subscription.
     pub struct StartingPosition {
         /// A [`ShardIteratorType`].
         #[serde(rename = "Type")]
         pub kind: Option<String>,
-        /// Of `AT_SEQUENCE_NUMBER` and `AFTER_SEQUENCE_NUMBER`.
+        /// The sequence number, for `AT_SEQUENCE_NUMBER` and `AFTER_SEQUENCE_NUMBER`.
         pub sequence_number: Option<Printed>,
-        /// Of `AT_TIMESTAMP`.
+        /// The time, for `AT_TIMESTAMP`.
         pub timestamp: Option<EpochTime>,
     }
 }
@@ -55,7 +55,7 @@ impl SubscribeToShardRequest {
         stream_reference::consumer(self.consumer_arn.as_deref().unwrap_or_default())
     }
 
-    /// From where it is read.
+    /// The validated starting position.
     pub fn position(&self) -> Result<Position<'_>, KinesisError> {
         let start = self.starting_position.as_ref();
         let members = PositionMembers {
@@ -88,22 +88,22 @@ impl Shape for SubscribeToShardRequest {
 }
 
 output! {
-    /// What came. At the end of a closed shard the continuation is absent *and* there are child shards, as
-    /// in [`super::GetRecordsResponse`].
+    /// An event with new records. At the end of a closed shard, the continuation is absent *and* there are child
+    /// shards, as in [`super::GetRecordsResponse`].
     pub struct SubscribeToShardEvent {
-        /// They, in their order; none if the event is sent lest the SDK give up.
+        /// The records, in order. Empty in a keep-alive event.
         pub records: Vec<Record>,
-        /// Where a later subscription goes on, unless the shard ends here.
+        /// The position at which a later subscription resumes, unless the shard has ended.
         pub continuation_sequence_number: Option<SequenceNumber>,
-        /// How old the last record is, in milliseconds; 0 if it is the newest.
+        /// The age of the last record in milliseconds, or 0 if it is the newest.
         pub millis_behind_latest: u64,
-        /// Where the records go on after the shard's end.
+        /// The child shards, once the shard has ended.
         pub child_shards: Option<Vec<ChildShard>>,
     }
 }
 
 impl SubscribeToShardEvent {
-    /// The frame that carries it. Fails if the records are longer than a frame may be.
+    /// Encodes the event as a frame. Fails if the records exceed the frame size limit.
     pub fn frame(&self, protocol: Protocol) -> Result<Bytes, FrameTooLong> {
         let hint = 512 + self.records.iter().map(Record::size_hint).sum::<usize>();
         let payload = document(self, hint, protocol).map_err(|_| FrameTooLong)?;
@@ -111,13 +111,13 @@ impl SubscribeToShardEvent {
     }
 }
 
-/// The frame that begins the answer.
+/// The first frame of the response.
 pub fn initial_response(protocol: Protocol) -> Result<Bytes, FrameTooLong> {
     let payload = document(&super::Empty {}, 16, protocol).map_err(|_| FrameTooLong)?;
     event("initial-response", &payload, protocol)
 }
 
-/// The frame that ends it with an error.
+/// The frame that ends the response with an error.
 pub fn exception(error: &KinesisError, protocol: Protocol) -> Result<Bytes, FrameTooLong> {
     let body = ServiceErrorBody {
         __type: error.kind.name(),

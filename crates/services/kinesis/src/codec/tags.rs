@@ -1,4 +1,4 @@
-//! Tags, by a stream's name or by the ARN of anything that has tags: the six actions.
+//! The six tag actions, which take a stream name or a resource ARN.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::codec::constraint::Constraints;
 stream_input! {
     /// Sets tags of a stream.
     pub struct AddTagsToStreamRequest {
-        /// They.
+        /// The tags.
         pub tags: Option<BTreeMap<String, String>>,
     }
 }
@@ -30,9 +30,9 @@ stream_shape!(
 );
 
 stream_input! {
-    /// Takes tags from a stream.
+    /// Removes tags from a stream.
     pub struct RemoveTagsFromStreamRequest {
-        /// Their keys, 1 to 50. One that the stream does not have is ignored.
+        /// Between 1 and 50 keys. Keys that the stream does not have are ignored.
         pub tag_keys: Option<Vec<String>>,
     }
 }
@@ -42,11 +42,11 @@ stream_shape!(RemoveTagsFromStreamRequest, |request, violations| {
 });
 
 stream_input! {
-    /// Asks for a page of a stream's tags.
+    /// Requests a page of a stream's tags.
     pub struct ListTagsForStreamRequest {
-        /// The last key of the page before.
+        /// The last key of the previous page.
         pub exclusive_start_tag_key: Option<String>,
-        /// Tags of the page, 1 to 50.
+        /// The page size, from 1 to 50.
         pub limit: Option<i64>,
     }
 }
@@ -66,9 +66,9 @@ stream_shape!(ListTagsForStreamRequest, |request, violations| {
 output! {
     /// A page of tags.
     pub struct ListTagsForStreamResponse {
-        /// They, by key.
+        /// The tags, sorted by key.
         pub tags: Vec<Tag>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         pub has_more_tags: bool,
     }
 }
@@ -76,9 +76,9 @@ output! {
 output! {
     /// A tag.
     pub struct Tag {
-        /// Its key.
+        /// The tag's key.
         pub key: String,
-        /// Its value.
+        /// The tag's value.
         pub value: Option<String>,
     }
 }
@@ -86,7 +86,7 @@ output! {
 input! {
     /// Sets tags of a stream or a consumer.
     pub struct TagResourceRequest {
-        /// They.
+        /// The tags.
         pub tags: Option<BTreeMap<String, String>>,
         /// The ARN.
         #[serde(rename = "ResourceARN")]
@@ -110,7 +110,7 @@ impl Shape for TagResourceRequest {
 }
 
 input! {
-    /// Takes tags from a stream or a consumer.
+    /// Removes tags from a stream or a consumer.
     pub struct UntagResourceRequest {
         /// Their keys, 1 to 50.
         pub tag_keys: Option<Vec<String>>,
@@ -131,7 +131,7 @@ impl Shape for UntagResourceRequest {
 }
 
 input! {
-    /// Asks for all tags of a stream or a consumer.
+    /// Requests all tags of a stream or a consumer.
     pub struct ListTagsForResourceRequest {
         /// The ARN.
         #[serde(rename = "ResourceARN")]
@@ -151,12 +151,12 @@ impl Shape for ListTagsForResourceRequest {
 output! {
     /// All tags.
     pub struct ListTagsForResourceResponse {
-        /// They, by key.
+        /// The tags, sorted by key.
         pub tags: Vec<Tag>,
     }
 }
 
-/// Bytes of one tag in JSON.
+/// The estimated JSON size of one tag.
 const TAG_BYTES: usize = 96;
 
 impl Answer for ListTagsForStreamResponse {
@@ -171,10 +171,11 @@ impl Answer for ListTagsForResourceResponse {
     }
 }
 
-/// What the keys of the service's own tags begin with.
+/// The key prefix that is reserved for AWS.
 const SYSTEM_PREFIX: &str = "aws:";
 
-/// Letters, digits and white space of any script, and `_./=+-%@:`; and no key of the service's own.
+/// Checks that tags contain only Unicode letters, digits, whitespace and `_./=+-%@:`, and that no key has the reserved
+/// prefix.
 pub(super) fn check(tags: &Option<BTreeMap<String, String>>) -> Result<(), KinesisError> {
     let mut keys = tags.iter().flatten().map(|(key, _)| key);
     if keys.any(|key| key.starts_with(SYSTEM_PREFIX)) {

@@ -6,9 +6,9 @@ use super::shape::{Answer, stream_input, stream_shape};
 use crate::codec::constraint::Constraints;
 
 stream_input! {
-    /// Splits and merges until a stream has so many open shards.
+    /// Splits and merges shards until the stream has the target number of open shards.
     pub struct UpdateShardCountRequest {
-        /// How many: at least half, and at most twice, what it has.
+        /// The target, between half and twice the current shard count.
         pub target_shard_count: Option<i64>,
         /// A [`ScalingType`].
         pub scaling_type: Option<String>,
@@ -16,9 +16,9 @@ stream_input! {
 }
 
 values! {
-    /// What the shards shall be like.
+    /// How hash keys are divided among the new shards.
     pub enum ScalingType {
-        /// Of equal size.
+        /// All shards get equal ranges.
         #[default]
         UniformScaling = "UNIFORM_SCALING",
     }
@@ -32,7 +32,7 @@ stream_shape!(UpdateShardCountRequest, |request, violations| {
 });
 
 output! {
-    /// What is being done.
+    /// The current and target shard counts.
     pub struct UpdateShardCountResponse {
         /// The stream's name.
         pub stream_name: String,

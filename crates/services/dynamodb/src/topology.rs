@@ -46,7 +46,7 @@ fn graph(broker: &Broker, account: AccountId) -> Graph {
     graph
 }
 
-/// A region's tables in order of name, from the first one behind `after`.
+/// A region's tables in name order, starting after `after`.
 pub(crate) fn tables_after<'a>(
     broker: &'a Broker,
     account: AccountId,

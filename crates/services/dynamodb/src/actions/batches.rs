@@ -22,7 +22,7 @@ use crate::codec::{
 /// The writes for one partition: the tables, the writes, and for each write the index of its table.
 type Part = (Vec<Arc<Table>>, Vec<ItemWrite>, Vec<usize>);
 
-/// Items of one read from a partition: 25 of the longest fit into an answer between nodes.
+/// Items per read from a partition. 25 items of the maximum size fit in one response between nodes.
 const ITEMS_AT_ONCE: usize = 25;
 
 fn duplicates() -> DynamoDbError {
@@ -70,7 +70,7 @@ pub(super) async fn get(
                 .read_items(std::slice::from_ref(&table), &read)
                 .await?;
             for item in &reply.items {
-                // The item that crosses the bound is still returned.
+                // The item that exceeds the size limit is still returned.
                 if bytes >= BATCH_GET_BYTES_MAX as u64 {
                     break;
                 }

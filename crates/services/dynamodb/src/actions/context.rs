@@ -1,4 +1,4 @@
-//! What every action has at hand: the caller, the broker, how to find a table and how to change it.
+//! The request context of every action: the caller, the broker, and helpers to find and change tables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::refusal;
 use super::reserved::policy_of_table;
 use crate::codec::{DynamoDbError, DynamoDbErrorKind, table_name};
 
-/// What a table's policy can allow to other accounts.
+/// The actions that a table's policy can grant to other accounts.
 const SHARED: [&str; 8] = [
     "ConditionCheckItem",
     "DeleteItem",
@@ -27,7 +27,7 @@ const SHARED: [&str; 8] = [
     "UpdateItem",
 ];
 
-/// What the actions need of one request.
+/// The context of one request.
 pub(super) struct Context<'a> {
     pub(super) host: &'a Host,
     pub(super) broker: &'a Broker,
@@ -35,12 +35,12 @@ pub(super) struct Context<'a> {
     pub(super) request_id: &'a str,
     /// The action, as policies name it.
     pub(super) action: &'static str,
-    /// The index that is read. Policies then judge its ARN, and not the table's.
+    /// The index that is read. Policies are then evaluated on its ARN instead of the table's.
     pub(super) index: Option<&'a str>,
 }
 
 impl Context<'_> {
-    /// For a part of the request that takes the permission of another action.
+    /// Returns a context that authorizes as another action, such as for one write of a transaction.
     pub(super) const fn doing(&self, action: &'static str) -> Self {
         Self { action, ..*self }
     }
@@ -58,7 +58,8 @@ impl Context<'_> {
         Ok(found.ok_or_else(|| DynamoDbError::table_not_found(table_name(given)))?)
     }
 
-    /// A table in the request's region, if the caller may do this to it. One of another account that has no policy is reported as missing.
+    /// Finds a table in the request's region and authorizes the request on it. Another account's table without a policy
+    /// is reported as missing.
     async fn find(&self, given: Option<&str>) -> Result<Option<Arc<Table>>, Failure> {
         if given.is_some_and(|given| given.split('/').nth(2) == Some("stream")) {
             return Err(DynamoDbError::validation(
@@ -80,7 +81,7 @@ impl Context<'_> {
         self.judged(owner, name).await
     }
 
-    /// Whose table a name or an ARN means, if this action can reach it.
+    /// The account that owns the table with this name or ARN, if this action can access it.
     fn owner_of(&self, given: Option<&str>) -> Option<AccountId> {
         let Some(arn) = given.filter(|given| given.starts_with("arn:")) else {
             return Some(self.caller.account);
@@ -99,7 +100,7 @@ impl Context<'_> {
         if owner != self.caller.account && policy.is_none() {
             return Ok(None);
         }
-        // No policy locks its owner out for good.
+        // The root user can always delete the policy, so that it cannot lock out the owner permanently.
         let is_root = self.caller.principal().is_some_and(|who| who.is_root());
         let is_way_out = is_root && self.action == "DeleteResourcePolicy";
         let tags = table.as_deref().map(|table| &table.row.tags);
@@ -107,7 +108,7 @@ impl Context<'_> {
         Ok(table)
     }
 
-    /// Refuses a caller whom its own policies, or that of the table, keep from this.
+    /// Fails unless the caller's identity policies and the table's policy allow the action.
     pub(super) fn check(
         &self,
         owner: AccountId,
@@ -153,12 +154,12 @@ impl Context<'_> {
                 Err(refused) => return Err(refusal::of_table(refused, &before.row.name)),
             }
         }
-        // Each attempt met a concurrent change of the table.
+        // Every attempt conflicted with a concurrent change to the table.
         Err(too_many_changes().into())
     }
 }
 
-/// The error when each attempt to change a table met a concurrent change.
+/// The error when every attempt to change a table conflicted with a concurrent change.
 pub(super) fn too_many_changes() -> DynamoDbError {
     DynamoDbError::new(
         DynamoDbErrorKind::LimitExceeded,

@@ -7,7 +7,7 @@ use crate::codec::expression::{
     Comparator, ConditionStep, KeyQuery, Operand, Path, PathStep, RangeTest, SetStep, Update,
 };
 
-/// A path.
+/// Converts an attribute path.
 pub(super) fn path(path: Path) -> proto::AttributePath {
     let steps = path.0.into_iter().map(|step| {
         let kind = match step {
@@ -21,7 +21,7 @@ pub(super) fn path(path: Path) -> proto::AttributePath {
     }
 }
 
-/// Paths.
+/// Converts a list of attribute paths.
 pub(super) fn paths(paths: Vec<Path>) -> Vec<proto::AttributePath> {
     paths.into_iter().map(path).collect()
 }
@@ -35,7 +35,7 @@ fn operand(from: Operand) -> proto::Operand {
     proto::Operand { kind: Some(kind) }
 }
 
-/// A condition.
+/// Converts a condition.
 pub(super) fn condition(steps: Vec<ConditionStep>) -> Vec<proto::ConditionStep> {
     let steps = steps.into_iter().map(|step| proto::ConditionStep {
         kind: Some(condition_step(step)),
@@ -86,7 +86,7 @@ fn condition_step(step: ConditionStep) -> condition_step::Kind {
     }
 }
 
-/// An update.
+/// Converts an update.
 pub(super) fn update(update: Update) -> proto::Update {
     let with_value = |(at, value): (Path, AttributeValue)| proto::AddAction {
         path: Some(path(at)),
@@ -117,7 +117,7 @@ fn set_step(step: SetStep) -> proto::SetStep {
     proto::SetStep { kind: Some(kind) }
 }
 
-/// The keys of a query.
+/// Converts the key condition of a query.
 pub(super) fn keys(query: KeyQuery) -> (bytes::Bytes, Option<proto::RangeCondition>) {
     let range = query
         .range

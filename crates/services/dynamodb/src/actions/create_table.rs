@@ -113,7 +113,7 @@ fn row_of(cx: &Context<'_>, request: &CreateTableRequest) -> Result<TableRow, Dy
     Ok(row)
 }
 
-/// Sorts indexes by name, as the catalog keeps them.
+/// Sorts indexes by name, which is their order in the catalog.
 pub(super) fn sort(indexes: &mut [IndexRow]) {
     indexes.sort_by(|a, b| name_of(a).cmp(name_of(b)));
 }
@@ -123,7 +123,7 @@ pub(super) fn name_of(index: &IndexRow) -> &str {
     index.config.as_ref().map_or("", |config| &config.name)
 }
 
-/// Refuses a second index of one name.
+/// Rejects a duplicate index name.
 pub(super) fn refuse_duplicate(
     indexes: &[IndexRow],
     index: &IndexRow,
@@ -137,7 +137,7 @@ pub(super) fn refuse_duplicate(
     Ok(())
 }
 
-/// Types by name.
+/// Collects attribute definitions by name.
 pub(super) fn definitions_of(inputs: Option<&[AttributeDefinitionInput]>) -> Definitions {
     let definitions = inputs.into_iter().flatten().map(|input| {
         let of = match input.attribute_type.as_deref() {
@@ -197,7 +197,7 @@ fn key_of(
     Ok(KeySchema { hash, range })
 }
 
-/// An index.
+/// Validates an index definition and converts it to its stored form.
 pub(super) fn index_of(
     input: &IndexInput,
     definitions: &Definitions,

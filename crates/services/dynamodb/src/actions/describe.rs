@@ -1,4 +1,4 @@
-//! A table as it is described.
+//! Builds table descriptions.
 
 use levada_broker::Table;
 use levada_engine::proto::{IndexRow, KeySchema, Projection, TableSizeReply, Throughput};
@@ -13,7 +13,7 @@ use crate::codec::{
     ThroughputDescription, WarmThroughput,
 };
 
-/// What a table that is paid for by its use takes at once, by AWS's documentation.
+/// The default warm throughput of an on-demand table, according to AWS's documentation.
 const WARM_READS: u64 = 12_000;
 const WARM_WRITES: u64 = 4_000;
 

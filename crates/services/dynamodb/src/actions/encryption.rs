@@ -1,4 +1,4 @@
-//! The encryption key of a table: it is stored and returned, and KMS is not asked for it.
+//! A table's encryption key. It is stored and returned, but KMS is never called.
 
 use levada_broker::Table;
 use levada_engine::proto::TableRow;

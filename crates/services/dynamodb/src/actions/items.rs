@@ -23,7 +23,7 @@ const WRITE_UNIT_BYTES: u64 = 1_024;
 /// Bytes of a read capacity unit.
 const READ_UNIT_BYTES: u64 = 4_096;
 
-/// Whether a request asks for the consumed capacity.
+/// Whether the response should include the consumed capacity.
 pub(super) fn asks_capacity(asked: Option<&String>) -> bool {
     asked.is_some_and(|asked| asked != "NONE")
 }
@@ -43,7 +43,7 @@ pub(super) fn read_units(bytes: u64, consistent: Option<bool>) -> f64 {
     }
 }
 
-/// The consumed capacity, if the request asks for it.
+/// The consumed capacity, if it was requested.
 pub(super) fn capacity(
     asked: Option<&String>,
     table: &Table,
@@ -77,7 +77,7 @@ pub(super) fn key_of(table: &Table, item: &Item) -> bytes::Bytes {
     encode_item(&key)
 }
 
-/// A write of one item, without its action.
+/// Builds a write for one item. The caller sets the action.
 pub(super) fn write_of(table: &Table, key: &Item) -> ItemWrite {
     ItemWrite {
         table: table.row.table,
@@ -87,7 +87,7 @@ pub(super) fn write_of(table: &Table, key: &Item) -> ItemWrite {
     }
 }
 
-/// Does one write.
+/// Executes one write.
 async fn write_one(
     cx: &Context<'_>,
     table: Arc<Table>,

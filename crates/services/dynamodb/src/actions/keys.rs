@@ -9,7 +9,7 @@ use levada_types::{AttributeValue, Item};
 use super::refusal;
 use crate::codec::DynamoDbError;
 
-/// The parts of a key.
+/// The attributes of a key: the hash key and the optional range key.
 pub(super) fn parts(key: &KeySchema) -> impl Iterator<Item = &KeyPart> {
     key.hash.iter().chain(&key.range)
 }
@@ -43,7 +43,7 @@ pub(super) const fn type_name(of: KeyType) -> &'static str {
     }
 }
 
-/// Refuses a whole item that cannot be in the table.
+/// Validates a complete item against the table's key schema and limits.
 pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError> {
     let schema = schema(table);
     for part in parts(&schema) {
@@ -74,7 +74,7 @@ pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError
     Ok(())
 }
 
-/// Refuses anything but exactly the attributes of the table's key.
+/// Checks that `key` has exactly the attributes of the table's key.
 pub(super) fn check_key(table: &Table, key: &Item) -> Result<(), DynamoDbError> {
     let schema = schema(table);
     if !has_exactly(key, parts(&schema)) {
@@ -85,7 +85,7 @@ pub(super) fn check_key(table: &Table, key: &Item) -> Result<(), DynamoDbError> 
     check_sizes(&schema, key)
 }
 
-/// Refuses a page's starting key unless it is exactly the attributes of the table's key and the index's key.
+/// Checks that a page's start key has exactly the attributes of the table's key and the index's key.
 pub(super) fn check_start(
     table: &Table,
     index: Option<&IndexConfig>,
@@ -150,7 +150,7 @@ fn check_sizes(schema: &KeySchema, item: &Item) -> Result<(), DynamoDbError> {
     Ok(())
 }
 
-/// Refuses an update of an attribute that is part of the key.
+/// Rejects an update of a key attribute.
 pub(super) fn check_updated<'a>(
     table: &Table,
     mut updated: impl Iterator<Item = &'a str>,

@@ -1,5 +1,5 @@
-//! The actions of DynamoDB that lease and checkpoint tables need, a few similar ones in a file. Each finds its tables,
-//! checks what depends on their keys, and asks the broker.
+//! The DynamoDB actions that lease and checkpoint tables need, with a few related actions per file. Each finds its
+//! tables, validates the request against their keys, and calls the broker.
 
 mod batches;
 mod context;
@@ -32,12 +32,12 @@ pub(crate) use context::arn_of;
 pub(crate) use reserved::policy_of_table;
 pub(crate) use settings::tags_of_table;
 
-/// The error while the memory for answers with items is used up.
+/// The error when the memory budget for responses with items is exhausted.
 pub(crate) fn too_many_reads() -> Failure {
     refusal::of_route(RouteError::Overloaded.into())
 }
 
-/// Calls the function of an action and wraps what it answers.
+/// Calls the handler of an action and wraps its response.
 macro_rules! answer {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {
@@ -46,7 +46,7 @@ macro_rules! answer {
     };
 }
 
-/// Answers a request.
+/// Handles a request.
 pub(crate) async fn call(
     host: &Host,
     caller: &Caller,
@@ -66,8 +66,8 @@ pub(crate) async fn call(
     let answered = Box::pin(async move {
         let retry = request.clone();
         match attempt(cx, request).await {
-            // Nothing was done. This node's copy of the catalog may be behind: through another node, the table may have
-            // been deleted and created again.
+            // Nothing was applied. The local catalog may be stale, because the table may have been deleted and
+            // recreated through another node.
             Err(Failure::Route(RouteError::NoSuchTable)) => {
                 cx.broker.catch_up_catalog().await?;
                 attempt(cx, retry).await

@@ -94,7 +94,7 @@ pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageR
     .await
 }
 
-/// The table. If it lacks the index in this node's copy of the catalog, the node catches up with the leader first.
+/// Finds the table. If the local catalog lacks the index, the node catches up with the leader first.
 async fn table_of(
     cx: &Context<'_>,
     given: Option<&str>,
@@ -150,7 +150,7 @@ async fn page(
     })
 }
 
-/// Refuses key conditions whose values have other types than the keys.
+/// Rejects key conditions whose value types differ from the key schema.
 fn check_types(
     schema: &levada_engine::proto::KeySchema,
     chosen: &KeyQuery,

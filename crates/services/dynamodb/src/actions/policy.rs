@@ -12,7 +12,7 @@ use crate::codec::{
     DynamoDbError, DynamoDbErrorKind, ResourcePolicyRequest, ResourcePolicyResponse,
 };
 
-/// Bytes of a policy, blanks included. Source: the API reference.
+/// The maximum size of a policy, including whitespace. Source: the API reference.
 const POLICY_BYTES_MAX: usize = 20 * 1_024;
 /// The revision of a table without a policy.
 const NO_POLICY: &str = "NO_POLICY";
@@ -70,7 +70,7 @@ pub(super) async fn delete(cx: &Context<'_>, request: ResourcePolicyRequest) -> 
     })
 }
 
-/// Attaches a policy, if it is one.
+/// Validates a policy and attaches it.
 pub(super) fn attach(row: &mut TableRow, text: &str) -> Result<(), DynamoDbError> {
     if text.len() > POLICY_BYTES_MAX {
         return Err(DynamoDbError::invalid(format_args!(

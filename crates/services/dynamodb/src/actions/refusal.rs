@@ -1,5 +1,4 @@
-//! AWS's errors for changes that the catalog refused, for requests that the cluster could not carry out, and for writes
-//! that a table refused.
+//! Converts catalog errors, routing errors and failed writes to DynamoDB errors.
 
 use levada_broker::{RouteError, Table};
 use levada_engine::proto::{CatalogRefusal, WriteResult, WriteStatus, item_write};
@@ -11,7 +10,7 @@ use tracing::error;
 
 use crate::codec::{CancellationReason, DynamoDbError, DynamoDbErrorKind, EncodedItem};
 
-/// The error for a refused change of a table.
+/// Converts the error for a table change that the catalog rejected.
 pub(super) fn of_table(refusal: CatalogRefusal, table: &str) -> Failure {
     match refusal {
         CatalogRefusal::NoSuchTable => DynamoDbError::table_not_found(table).into(),
@@ -53,12 +52,12 @@ pub(super) fn returned(result: &WriteResult) -> Result<Option<Item>, Failure> {
     Ok(Some(item))
 }
 
-/// The error for an item of the engine's that can't be decoded.
+/// The error for an item from the engine that cannot be decoded.
 pub(super) fn unreadable() -> RouteError {
     RouteError::Unreadable("failed to decode a table item".to_owned())
 }
 
-/// The error for a write of one item, unless it was done.
+/// Returns the error for a single-item write that was not applied.
 pub(super) fn of_write(
     table: &Table,
     action: Option<&item_write::Action>,
@@ -80,7 +79,7 @@ pub(super) fn of_write(
     Err(error_of(table, action, result).into())
 }
 
-/// The cancellation reason for one write of a transaction that was not done.
+/// The cancellation reason for one write of a canceled transaction.
 pub(super) fn reason_of(
     table: &Table,
     action: Option<&item_write::Action>,

@@ -1,4 +1,4 @@
-//! Settings that are stored among a table's tags, under names that callers can't give to a tag: those begin with `aws:`.
+//! Settings that are stored among a table's tags. Their keys start with `aws:`, which callers cannot use.
 
 use levada_broker::Table;
 
@@ -7,7 +7,7 @@ pub(super) const KEY: &str = "aws:levada:encryption-key";
 /// The tag that holds the policy.
 pub(super) const POLICY: &str = "aws:levada:policy";
 
-/// Whether a tag is one of these.
+/// Whether a tag key is reserved for a setting.
 pub(super) fn is_reserved(tag: &str) -> bool {
     [KEY, POLICY].contains(&tag)
 }

@@ -1,4 +1,5 @@
-//! Tags, backups, the time to live: stored in the table's row and returned. No backups are made, and no item expires.
+//! Tags, backup settings and time to live. They are stored in the table's row and returned, but no backups are taken
+//! and no items expire.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +59,7 @@ pub(super) async fn list_tags(
     })
 }
 
-/// What users have tagged a table with.
+/// The table's tags, without the reserved ones.
 pub(crate) fn tags_of_table(table: &Table) -> BTreeMap<String, String> {
     let tags = table.row.tags.iter();
     tags.filter(|(key, _)| !is_reserved(key))
@@ -66,7 +67,7 @@ pub(crate) fn tags_of_table(table: &Table) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// These actions have their own error for a missing table.
+/// The backup actions have their own error for a missing table.
 fn of_backups(failure: Failure, given: Option<&str>) -> Failure {
     match failure {
         Failure::DynamoDb(error) if error.kind == DynamoDbErrorKind::ResourceNotFound => {

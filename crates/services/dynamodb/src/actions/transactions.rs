@@ -26,7 +26,7 @@ use crate::codec::{
     TransactWriteItemsRequest, TransactWriteItemsResponse,
 };
 
-/// Refuses tables in different partitions. All tables of an account in a region are in one.
+/// Rejects tables in different partitions. All tables of an account in a region share one.
 fn must_be_together(tables: &[Arc<Table>]) -> Result<(), DynamoDbError> {
     let partitions: BTreeSet<u32> = tables.iter().map(|table| table.row.partition).collect();
     if partitions.len() <= 1 {
@@ -134,7 +134,7 @@ async fn write_of_part(
     bytes: &mut usize,
 ) -> Result<(Arc<Table>, ItemWrite), Failure> {
     let part = one.part()?;
-    // Policies know no transactions: each part takes the permission of what it does.
+    // IAM has no transaction actions: each write requires the permission for its own action.
     let cx = cx.doing(match part.action {
         TransactAction::Check(_) => "ConditionCheckItem",
         TransactAction::Put(_) => "PutItem",

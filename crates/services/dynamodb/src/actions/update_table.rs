@@ -1,5 +1,5 @@
-//! `UpdateTable`: billing mode, throughput, indexes, deletion protection. The change is complete when this answers,
-//! though the response says, as AWS's does, that it is under way.
+//! `UpdateTable`: billing mode, throughput, indexes and deletion protection. The change is complete on return, although
+//! the response reports it as in progress, as on AWS.
 
 use levada_broker::Table;
 use levada_engine::proto::{TableRow, TableSizeReply};

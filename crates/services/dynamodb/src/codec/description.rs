@@ -1,4 +1,4 @@
-//! A table as it is described, in the answers of all actions that tell of one.
+//! The table description that several responses share.
 
 use levada_wire::model::output;
 use levada_wire::protocol::member::EpochTime;
@@ -9,63 +9,63 @@ use super::tables::{BillingMode, KeyType, ProjectionType, ScalarType, TableStatu
 output! {
     /// The type of an attribute that is a key.
     pub struct AttributeDefinition {
-        /// Its name.
+        /// The attribute's name.
         pub attribute_name: String,
-        /// Its type.
+        /// The attribute's type.
         pub attribute_type: ScalarType,
     }
 }
 
 output! {
-    /// A part of a key.
+    /// An attribute of a key schema.
     pub struct KeySchemaElement {
         /// The attribute.
         pub attribute_name: String,
-        /// Which part.
+        /// Whether this is the hash key or the range key.
         pub key_type: KeyType,
     }
 }
 
 output! {
-    /// What was ordered.
+    /// The provisioned throughput.
     pub struct ThroughputDescription {
-        /// Units of reading.
+        /// Read capacity units.
         pub read_capacity_units: u64,
-        /// Units of writing.
+        /// Write capacity units.
         pub write_capacity_units: u64,
-        /// How often it was lowered today: nobody counts.
+        /// The number of throughput decreases today. It is not tracked.
         pub number_of_decreases_today: u64,
     }
 }
 
 output! {
-    /// What a table takes at once. Terraform waits for it.
+    /// The warm throughput of a table or index. Terraform waits for its status.
     pub struct WarmThroughput {
-        /// Units of reading a second.
+        /// Read units per second.
         pub read_units_per_second: u64,
-        /// Units of writing a second.
+        /// Write units per second.
         pub write_units_per_second: u64,
-        /// How far that has come.
+        /// The current status.
         pub status: TableStatus,
     }
 }
 
 output! {
-    /// How a table is paid for.
+    /// The billing mode of a table.
     pub struct BillingModeSummary {
-        /// That.
+        /// The billing mode.
         pub billing_mode: BillingMode,
-        /// Since when by what is used.
+        /// The time of the last switch to on-demand billing.
         pub last_update_to_pay_per_request_date_time: Option<EpochTime>,
     }
 }
 
 output! {
-    /// What an index holds.
+    /// The attributes that an index projects.
     pub struct Projection {
-        /// That.
+        /// The type of projection.
         pub projection_type: ProjectionType,
-        /// Which attributes beside the keys.
+        /// The projected non-key attributes.
         pub non_key_attributes: Option<Vec<String>>,
     }
 }
@@ -73,25 +73,25 @@ output! {
 output! {
     /// An index.
     pub struct IndexDescription {
-        /// Its name.
+        /// The index's name.
         pub index_name: String,
-        /// Its key.
+        /// The key schema.
         pub key_schema: Vec<KeySchemaElement>,
-        /// What it holds.
+        /// The projected attributes.
         pub projection: Projection,
-        /// How far it has come.
+        /// The current status.
         pub index_status: TableStatus,
-        /// Whether it is being filled.
+        /// Whether the index is being backfilled.
         pub backfilling: Option<bool>,
-        /// What was ordered.
+        /// The provisioned throughput.
         pub provisioned_throughput: ThroughputDescription,
-        /// Of the items in it: not counted.
+        /// The size of the index. It is not tracked.
         pub index_size_bytes: u64,
-        /// Items in it: not counted.
+        /// The number of items in the index. It is not tracked.
         pub item_count: u64,
-        /// Its ARN.
+        /// The index's ARN.
         pub index_arn: String,
-        /// What it takes at once.
+        /// The warm throughput.
         pub warm_throughput: Option<WarmThroughput>,
     }
 }
@@ -99,7 +99,7 @@ output! {
 output! {
     /// The class of a table.
     pub struct TableClassSummary {
-        /// That.
+        /// The name of the class.
         pub table_class: String,
     }
 }
@@ -107,37 +107,37 @@ output! {
 output! {
     /// A table.
     pub struct TableDescription {
-        /// The types of its keys, and those of its indexes.
+        /// The types of the key attributes of the table and its indexes.
         pub attribute_definitions: Vec<AttributeDefinition>,
-        /// Its name.
+        /// The table's name.
         pub table_name: String,
-        /// Its key.
+        /// The key schema.
         pub key_schema: Vec<KeySchemaElement>,
-        /// How far it has come.
+        /// The current status.
         pub table_status: TableStatus,
-        /// When it was made.
+        /// The creation time.
         pub creation_date_time: EpochTime,
-        /// What was ordered.
+        /// The provisioned throughput.
         pub provisioned_throughput: ThroughputDescription,
-        /// Of its items.
+        /// The total size of the items.
         pub table_size_bytes: u64,
-        /// Its items.
+        /// The number of items.
         pub item_count: u64,
-        /// Its ARN.
+        /// The table's ARN.
         pub table_arn: String,
-        /// A number of its own.
+        /// The table's unique ID.
         pub table_id: String,
-        /// How it is paid for, if by what is used.
+        /// The billing mode, for an on-demand table.
         pub billing_mode_summary: Option<BillingModeSummary>,
-        /// Its indexes.
+        /// The global secondary indexes.
         pub global_secondary_indexes: Option<Vec<IndexDescription>>,
         /// Its class, if it was set.
         pub table_class_summary: Option<TableClassSummary>,
-        /// What it takes at once.
+        /// The warm throughput.
         pub warm_throughput: Option<WarmThroughput>,
-        /// Whether it cannot be deleted.
+        /// Whether deletion protection is enabled.
         pub deletion_protection_enabled: bool,
-        /// The key that it is encrypted with, if one was asked for.
+        /// The encryption settings, if a key was specified.
         #[serde(rename = "SSEDescription")]
         pub encryption: Option<EncryptionDescription>,
         /// Its stream, if that is enabled.
@@ -160,17 +160,17 @@ output! {
 }
 
 output! {
-    /// The table, for the actions that change it.
+    /// The response of the actions that create, update or delete a table.
     pub struct TableDescriptionResponse {
-        /// It.
+        /// The table's description.
         pub table_description: TableDescription,
     }
 }
 
 output! {
-    /// The table, for the one that describes it.
+    /// The response of `DescribeTable`.
     pub struct DescribeTableResponse {
-        /// It.
+        /// The table's description.
         pub table: TableDescription,
     }
 }

@@ -1,16 +1,16 @@
-//! The key that a table is said to be encrypted with.
+//! The server-side encryption settings of a table, which are only stored and reported.
 
 use levada_wire::model::{Violations, input, output, values};
 
 use super::DynamoDbError;
 
-/// The key of AWS's own that is meant where a request names none.
+/// The AWS managed key, which applies if a request specifies none.
 pub const KEY_DEFAULT: &str = "alias/aws/dynamodb";
 
 values! {
-    /// What keeps the key.
+    /// The type of server-side encryption.
     pub enum EncryptionType {
-        /// Nobody: known, and refused.
+        /// Defined in the model, but rejected.
         Aes256 = "AES256",
         /// KMS.
         #[default]
@@ -19,18 +19,18 @@ values! {
 }
 
 values! {
-    /// How far the encryption has come.
+    /// The status of server-side encryption.
     pub enum EncryptionStatus {
-        /// It is on.
+        /// Encryption is enabled.
         #[default]
         Enabled = "ENABLED",
     }
 }
 
 input! {
-    /// Whether a table is encrypted with a key of the account, and with which.
+    /// The requested server-side encryption settings.
     pub struct EncryptionInput {
-        /// Whether it is.
+        /// Whether to encrypt with a KMS key.
         pub enabled: Option<bool>,
         /// [`EncryptionType`].
         #[serde(rename = "SSEType")]
@@ -55,7 +55,7 @@ impl EncryptionInput {
         }
     }
 
-    /// The key that is asked for, if one is.
+    /// The requested key, if encryption is enabled.
     pub fn wanted(&self) -> Option<&str> {
         let is_on = self.enabled == Some(true);
         is_on.then(|| self.key.as_deref().unwrap_or(KEY_DEFAULT))
@@ -63,14 +63,14 @@ impl EncryptionInput {
 }
 
 output! {
-    /// The key that a table is said to be encrypted with.
+    /// The reported server-side encryption settings.
     pub struct EncryptionDescription {
-        /// How far that has come.
+        /// The status.
         pub status: EncryptionStatus,
-        /// What keeps the key.
+        /// The type of encryption.
         #[serde(rename = "SSEType")]
         pub encryption_type: EncryptionType,
-        /// Its ARN.
+        /// The key's ARN.
         #[serde(rename = "KMSMasterKeyArn")]
         pub key_arn: String,
     }

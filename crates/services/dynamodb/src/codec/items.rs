@@ -17,7 +17,7 @@ use super::shape::{
 };
 use super::{AttributeValueUpdate, DynamoDbError, value};
 
-/// A request that writes one item: by its members, what they say.
+/// Declares a request that writes one item, with the members that all such requests share.
 macro_rules! write_input {
     ($(#[$doc:meta])* pub struct $name:ident {
         $($(#[$member_doc:meta])* pub $member:ident: $kind:ty,)*
@@ -28,15 +28,15 @@ macro_rules! write_input {
                 $($(#[$member_doc])* pub $member: $kind,)*
                 /// The table's name or ARN.
                 pub table_name: Option<String>,
-                /// Legacy: what attributes are expected to be.
+                /// Legacy: conditions on attributes.
                 pub expected: Option<BTreeMap<String, ExpectedAttributeValue>>,
                 /// Legacy: a [`ConditionalOperator`].
                 pub conditional_operator: Option<String>,
                 /// The condition.
                 pub condition_expression: Option<String>,
-                /// What `#names` stand for.
+                /// The substitutions for `#name` placeholders.
                 pub expression_attribute_names: Option<BTreeMap<String, String>>,
-                /// What `:values` stand for.
+                /// The substitutions for `:value` placeholders.
                 pub expression_attribute_values: Option<Item>,
                 /// [`ReturnValues`].
                 pub return_values: Option<String>,
@@ -50,7 +50,7 @@ macro_rules! write_input {
         }
 
         impl $name {
-            /// What is returned of the item.
+            /// The attributes to return.
             pub fn returned(&self) -> ReturnValues {
                 named(self.return_values.as_deref())
             }
@@ -94,7 +94,7 @@ macro_rules! write_input {
     };
 }
 
-/// Refuses what this action cannot return.
+/// Rejects `ReturnValues` other than `NONE` and `ALL_OLD`.
 fn only_old(returned: ReturnValues) -> Result<(), DynamoDbError> {
     if matches!(returned, ReturnValues::None | ReturnValues::AllOld) {
         return Ok(());
@@ -105,7 +105,7 @@ fn only_old(returned: ReturnValues) -> Result<(), DynamoDbError> {
 }
 
 write_input! {
-    /// Puts an item in the place of the one before.
+    /// Creates or replaces an item.
     pub struct PutItemRequest {
         /// The whole item.
         pub item: Option<Item>,
@@ -113,7 +113,7 @@ write_input! {
 }
 
 impl PutItemRequest {
-    /// Its condition.
+    /// Parses the condition.
     pub fn condition(&self) -> Result<Vec<ConditionStep>, DynamoDbError> {
         let mut variables = self.variables()?;
         let steps = self.conditions(&mut variables)?;
@@ -140,13 +140,13 @@ impl Shape for PutItemRequest {
 write_input! {
     /// Deletes an item.
     pub struct DeleteItemRequest {
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
     }
 }
 
 impl DeleteItemRequest {
-    /// Its condition.
+    /// Parses the condition.
     pub fn condition(&self) -> Result<Vec<ConditionStep>, DynamoDbError> {
         let mut variables = self.variables()?;
         let steps = self.conditions(&mut variables)?;
@@ -171,19 +171,19 @@ impl Shape for DeleteItemRequest {
 }
 
 write_input! {
-    /// Updates an item, or makes it.
+    /// Updates an item, or creates it if it does not exist.
     pub struct UpdateItemRequest {
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
-        /// Legacy: what is done to each attribute.
+        /// Legacy: the update of each attribute.
         pub attribute_updates: Option<BTreeMap<String, AttributeValueUpdate>>,
-        /// What is done.
+        /// The update expression.
         pub update_expression: Option<String>,
     }
 }
 
 impl UpdateItemRequest {
-    /// Its condition, and what it does.
+    /// Parses the condition and the update.
     pub fn parts(&self) -> Result<(Vec<ConditionStep>, Update), DynamoDbError> {
         let mut variables = self.variables()?;
         let update = match &self.update_expression {
@@ -221,23 +221,23 @@ input! {
     pub struct GetItemRequest {
         /// The table's name or ARN.
         pub table_name: Option<String>,
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
-        /// Legacy: which attributes.
+        /// Legacy: the attributes to return.
         pub attributes_to_get: Option<Vec<String>>,
-        /// Every read is consistent.
+        /// Reads are always consistent here.
         pub consistent_read: Option<bool>,
         /// [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
-        /// What of it.
+        /// The attributes to return.
         pub projection_expression: Option<String>,
-        /// What `#names` stand for.
+        /// The substitutions for `#name` placeholders.
         pub expression_attribute_names: Option<BTreeMap<String, String>>,
     }
 }
 
 impl GetItemRequest {
-    /// What of the item is wanted; nothing is everything.
+    /// Parses the projection. An empty result selects all attributes.
     pub fn projection(&self) -> Result<Vec<Path>, DynamoDbError> {
         projection(
             self.projection_expression.as_deref(),
@@ -269,7 +269,7 @@ impl Shape for GetItemRequest {
     }
 }
 
-/// What of items is wanted, by an expression or by names.
+/// Parses a projection from an expression or from legacy attribute names.
 pub(super) fn projection(
     expression: Option<&str>,
     names: Option<&BTreeMap<String, String>>,
@@ -284,42 +284,42 @@ pub(super) fn projection(
     Ok(projection_of_names(attributes))
 }
 
-/// What a request cost, in units of 1 KiB written or 4 KiB read.
+/// The capacity that a request consumed, in units of 1 KiB written or 4 KiB read.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ConsumedCapacity {
     /// The table.
     pub table_name: String,
-    /// Units in all.
+    /// The total capacity units.
     pub capacity_units: f64,
 }
 
-/// The answer to a write of one item.
+/// The response to a single-item write.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct WriteItemResponse {
-    /// What was asked to be returned.
+    /// The attributes that `ReturnValues` selected.
     #[serde(
         skip_serializing_if = "Option::is_none",
         serialize_with = "value::opt_item"
     )]
     pub attributes: Option<Item>,
-    /// What it cost, if that was asked.
+    /// The consumed capacity, if it was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumed_capacity: Option<ConsumedCapacity>,
 }
 
-/// An item, if there is one.
+/// The response of `GetItem`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetItemResponse {
-    /// It.
+    /// The item, if it exists.
     #[serde(
         skip_serializing_if = "Option::is_none",
         serialize_with = "value::opt_item"
     )]
     pub item: Option<Item>,
-    /// What it cost, if that was asked.
+    /// The consumed capacity, if it was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumed_capacity: Option<ConsumedCapacity>,
 }

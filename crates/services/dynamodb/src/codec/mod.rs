@@ -1,7 +1,7 @@
-//! Amazon DynamoDB, API version 2012-08-10: tables of items, as far as lease and checkpoint tables need them.
+//! Amazon DynamoDB, API version 2012-08-10: the subset that lease and checkpoint tables need.
 //!
-//! One file per handful of actions that are alike holds requests, answers and the validation that needs no table;
-//! `expression` reads the language of conditions and updates. JSON 1.0 only, as the service has it.
+//! Each file has the requests, responses and stateless validation of a few related actions. `expression` parses
+//! conditions and updates. Like AWS, the service supports only JSON 1.0.
 
 mod description;
 mod destinations;
@@ -41,7 +41,7 @@ use levada_wire::api::{Api, ErrorFormat, LARGE_BODY_BYTES_MAX};
 use levada_wire::error::AwsError;
 use levada_wire::protocol::{Encoded, Protocol, encode_document};
 
-/// What `X-Amz-Target` begins with, before the dot and the action.
+/// The prefix of `X-Amz-Target`, before the dot and the action.
 pub const TARGET_PREFIX: &str = "DynamoDB_20120810";
 
 /// The memory to reserve for the items that an action can return, as stored and as JSON.
@@ -58,7 +58,7 @@ pub(crate) const fn response_bytes(action: Action) -> usize {
     }
 }
 
-/// The answer of an action that has no result.
+/// The response of an action without output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Empty {}
 
@@ -100,30 +100,30 @@ macro_rules! actions {
         }
 
         impl Request {
-            /// From the body of a request.
+            /// Decodes a request body.
             pub fn decode(action: Action, body: &[u8]) -> Result<Self, AwsError> {
                 match action { $(Action::$name => value::from_slice(body).map(Self::$name),)* }
             }
 
-            /// The action that it asks for.
+            /// The requested action.
             pub const fn action(&self) -> Action {
                 match self { $(Self::$name(_) => Action::$name,)* }
             }
 
-            /// Everything that can be said against it without looking at the table.
+            /// Runs all checks that do not depend on the table.
             pub fn validate(&self) -> Result<(), DynamoDbError> {
                 match self { $(Self::$name(request) => request.validate(),)* }
             }
         }
 
-        /// An answer.
+        /// A response.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Response {
             $(#[doc = concat!("To `", stringify!($name), "`")] $name($response),)*
         }
 
         impl Response {
-            /// Encodes the answer.
+            /// Encodes the response.
             pub fn encode(&self) -> Encoded {
                 match self {
                     $(Self::$name(answer) => {

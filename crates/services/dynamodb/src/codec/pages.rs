@@ -33,31 +33,31 @@ macro_rules! page_input {
                 pub index_name: Option<String>,
                 /// [`Select`].
                 pub select: Option<String>,
-                /// Legacy: which attributes.
+                /// Legacy: the attributes to return.
                 pub attributes_to_get: Option<Vec<String>>,
-                /// Items that are looked at.
+                /// The maximum number of items to evaluate.
                 pub limit: Option<i64>,
-                /// Every read is consistent; of an index AWS has none that are.
+                /// Reads are always consistent here. AWS does not support consistent reads of an index.
                 pub consistent_read: Option<bool>,
                 /// Legacy: a [`ConditionalOperator`].
                 pub conditional_operator: Option<String>,
-                /// The last key of the page before.
+                /// The last key of the previous page.
                 pub exclusive_start_key: Option<Item>,
                 /// [`ReturnCapacity`].
                 pub return_consumed_capacity: Option<String>,
-                /// What of the items.
+                /// The attributes to return.
                 pub projection_expression: Option<String>,
-                /// Which of the items that are looked at.
+                /// The filter on the evaluated items.
                 pub filter_expression: Option<String>,
-                /// What `#names` stand for.
+                /// The substitutions for `#name` placeholders.
                 pub expression_attribute_names: Option<BTreeMap<String, String>>,
-                /// What `:values` stand for.
+                /// The substitutions for `:value` placeholders.
                 pub expression_attribute_values: Option<Item>,
             }
         }
 
         impl $name {
-            /// Whether only the number of items is wanted.
+            /// Whether the request selects only the item count.
             pub fn counts_only(&self) -> bool {
                 named::<Select>(self.select.as_deref()) == Select::Count
             }
@@ -118,33 +118,33 @@ macro_rules! page_input {
     };
 }
 
-/// What a page is asked for, read out of a request.
+/// The parsed expressions of a query or scan.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PageParts {
-    /// Which keys; of a scan, all.
+    /// The key condition. `None` for a scan.
     pub keys: Option<KeyQuery>,
-    /// Which items.
+    /// The filter.
     pub filter: Vec<ConditionStep>,
-    /// What of them.
+    /// The attributes to return.
     pub projection: Vec<Path>,
 }
 
 page_input! {
-    /// Asks for items of one hash key.
+    /// Requests the items with one hash key.
     pub struct QueryRequest {
-        /// Legacy: which keys.
+        /// Legacy: the key conditions.
         pub key_conditions: Option<BTreeMap<String, Condition>>,
-        /// Legacy: which items.
+        /// Legacy: the filter.
         pub query_filter: Option<BTreeMap<String, Condition>>,
-        /// False: from behind.
+        /// False for descending order.
         pub scan_index_forward: Option<bool>,
-        /// Which keys.
+        /// The key condition.
         pub key_condition_expression: Option<String>,
     }
 }
 
 impl QueryRequest {
-    /// What it asks for of a table or an index with these keys.
+    /// Parses the expressions for a table or an index with these keys.
     pub fn parts(&self, hash: &str, range: Option<&str>) -> Result<PageParts, DynamoDbError> {
         let mut variables = self.variables()?;
         let keys = match (&self.key_condition_expression, &self.key_conditions) {
@@ -186,7 +186,7 @@ impl QueryRequest {
     }
 }
 
-/// The attributes that a test looks at.
+/// The attributes that a condition step reads.
 fn touched(step: &ConditionStep) -> Vec<&str> {
     use super::expression::Operand;
     fn path(operand: &Operand) -> Option<&str> {
@@ -241,19 +241,19 @@ impl Shape for QueryRequest {
 }
 
 page_input! {
-    /// Asks for all items, or a segment of them.
+    /// Requests all items, or a segment of them.
     pub struct ScanRequest {
-        /// Legacy: which items.
+        /// Legacy: the filter.
         pub scan_filter: Option<BTreeMap<String, Condition>>,
         /// How many segments there are.
         pub total_segments: Option<i64>,
-        /// Which one, from 0.
+        /// The segment to scan, starting at 0.
         pub segment: Option<i64>,
     }
 }
 
 impl ScanRequest {
-    /// What it asks for.
+    /// Parses the filter and the projection.
     pub fn parts(&self) -> Result<PageParts, DynamoDbError> {
         let mut variables = self.variables()?;
         let filter = match &self.filter_expression {
@@ -313,20 +313,20 @@ impl Shape for ScanRequest {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct PageResponse {
-    /// They, unless only their number was wanted.
+    /// The items, unless only the count was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub items: Option<Vec<value::EncodedItem>>,
-    /// How many.
+    /// The number of items that passed the filter.
     pub count: u64,
-    /// How many were looked at.
+    /// The number of items that were evaluated.
     pub scanned_count: u64,
-    /// The last key that was looked at, if there may be more.
+    /// The last evaluated key, if more items may follow.
     #[serde(
         skip_serializing_if = "Option::is_none",
         serialize_with = "value::opt_item"
     )]
     pub last_evaluated_key: Option<Item>,
-    /// What it cost, if that was asked.
+    /// The consumed capacity, if it was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumed_capacity: Option<ConsumedCapacity>,
 }

@@ -8,15 +8,15 @@ use super::shape::Shape;
 const REVISION: Text = Text::new(None, 1, 255);
 
 input! {
-    /// Attaches a policy, asks for it, or takes it away.
+    /// Puts, gets or deletes a policy.
     pub struct ResourcePolicyRequest {
         /// The table's ARN.
         pub resource_arn: Option<String>,
         /// The policy to attach.
         pub policy: Option<String>,
-        /// Nothing is changed unless the table has this revision; `NO_POLICY`: unless it has none.
+        /// The revision that the current policy must have. `NO_POLICY` requires that there is none.
         pub expected_revision_id: Option<String>,
-        /// Whether the policy may keep its author from changing it again.
+        /// Whether the policy may remove the caller's permission to change it.
         pub confirm_remove_self_resource_access: Option<bool>,
     }
 }
@@ -29,11 +29,11 @@ impl Shape for ResourcePolicyRequest {
 }
 
 output! {
-    /// The policy that was attached, asked for, or taken away.
+    /// The response of the three policy actions.
     pub struct ResourcePolicyResponse {
-        /// Its text, for who asked for it.
+        /// The policy document, for `GetResourcePolicy`.
         pub policy: Option<String>,
-        /// The same for the same text.
+        /// The revision, which is derived from the policy's text.
         pub revision_id: Option<String>,
     }
 }

@@ -1,4 +1,4 @@
-//! What else is set of a table: tags, backups, the time to live.
+//! The actions on a table's tags, backups and time to live.
 
 use levada_types::limits::{
     TABLE_ARN_LEN_MAX, TABLE_NAME_LEN_MAX, TAG_KEY_LEN_MAX, TAG_VALUE_LEN_MAX,
@@ -14,15 +14,15 @@ pub(super) const ARN: Text = Text::new(None, 1, TABLE_ARN_LEN_MAX);
 const TAG_KEY: Text = Text::new(None, 1, TAG_KEY_LEN_MAX);
 const TAG_VALUE: Text = Text::new(None, 0, TAG_VALUE_LEN_MAX);
 const TTL_ATTRIBUTE: Text = Text::new(None, 1, TABLE_NAME_LEN_MAX);
-/// Days that a table can be brought back from.
+/// The maximum point-in-time recovery period.
 const RECOVERY_DAYS_MAX: u32 = 35;
 
 input! {
-    /// A tag that is set.
+    /// A tag in a request.
     pub struct TagInput {
-        /// Its key.
+        /// The tag's key.
         pub key: Option<String>,
-        /// Its value.
+        /// The tag's value.
         pub value: Option<String>,
     }
 }
@@ -30,9 +30,9 @@ input! {
 output! {
     /// A tag.
     pub struct Tag {
-        /// Its key.
+        /// The tag's key.
         pub key: String,
-        /// Its value.
+        /// The tag's value.
         pub value: String,
     }
 }
@@ -42,12 +42,12 @@ input! {
     pub struct TagResourceRequest {
         /// The table's ARN.
         pub resource_arn: Option<String>,
-        /// They.
+        /// The tags.
         pub tags: Option<Vec<TagInput>>,
     }
 }
 
-/// Checks tags that are set.
+/// Validates tags to add.
 pub(super) fn check_tags(violations: &mut Violations, tags: &Option<Vec<TagInput>>) {
     for (n, tag) in tags.iter().flatten().enumerate() {
         let at = |member: &str| format!("tags.{}.member.{member}", n + 1);
@@ -65,11 +65,11 @@ impl Shape for TagResourceRequest {
 }
 
 input! {
-    /// Takes tags away.
+    /// Removes tags.
     pub struct UntagResourceRequest {
         /// The table's ARN.
         pub resource_arn: Option<String>,
-        /// Their keys.
+        /// The tag keys.
         pub tag_keys: Option<Vec<String>>,
     }
 }
@@ -83,11 +83,11 @@ impl Shape for UntagResourceRequest {
 }
 
 input! {
-    /// Asks for a table's tags.
+    /// Requests a table's tags.
     pub struct ListTagsOfResourceRequest {
         /// The table's ARN.
         pub resource_arn: Option<String>,
-        /// All come at once: there is no second page.
+        /// Ignored, because all tags fit in one page.
         pub next_token: Option<String>,
     }
 }
@@ -101,38 +101,39 @@ impl Shape for ListTagsOfResourceRequest {
 output! {
     /// A table's tags.
     pub struct ListTagsOfResourceResponse {
-        /// They, by key.
+        /// The tags, sorted by key.
         pub tags: Vec<Tag>,
     }
 }
 
 values! {
-    /// Whether something is on.
+    /// The status of a feature.
     pub enum Switch {
-        /// It is.
+        /// Enabled.
         Enabled = "ENABLED",
-        /// It is not.
+        /// Disabled.
         #[default]
         Disabled = "DISABLED",
     }
 }
 
 input! {
-    /// Whether a table can be brought back as it was at any time.
+    /// The requested point-in-time recovery settings.
     pub struct PointInTimeRecoveryInput {
-        /// Whether it can.
+        /// Whether point-in-time recovery is enabled.
         pub point_in_time_recovery_enabled: Option<bool>,
-        /// From how long ago.
+        /// The recovery period in days.
         pub recovery_period_in_days: Option<i64>,
     }
 }
 
 input! {
-    /// Sets that. It is kept and told; a table is backed up with its cluster.
+    /// Updates the point-in-time recovery settings. They are only stored and reported: tables are backed up with the
+    /// cluster.
     pub struct UpdateContinuousBackupsRequest {
         /// The table's name or ARN.
         pub table_name: Option<String>,
-        /// That.
+        /// The new settings.
         pub point_in_time_recovery_specification: Option<PointInTimeRecoveryInput>,
     }
 }
@@ -156,60 +157,60 @@ impl Shape for UpdateContinuousBackupsRequest {
 }
 
 table_input! {
-    /// Asks whether a table can be brought back.
+    /// Requests the point-in-time recovery settings.
     DescribeContinuousBackupsRequest;
-    /// Asks which attribute says when an item ends.
+    /// Requests the time to live settings.
     DescribeTimeToLiveRequest;
 }
 
 output! {
-    /// Whether a table can be brought back as it was at any time.
+    /// The point-in-time recovery settings of a table.
     pub struct PointInTimeRecoveryDescription {
-        /// That.
+        /// Whether point-in-time recovery is enabled.
         pub point_in_time_recovery_status: Switch,
-        /// From how long ago.
+        /// The recovery period in days.
         pub recovery_period_in_days: Option<u32>,
-        /// The first of these times.
+        /// The earliest restorable time.
         pub earliest_restorable_date_time: Option<EpochTime>,
-        /// The last of these times.
+        /// The latest restorable time.
         pub latest_restorable_date_time: Option<EpochTime>,
     }
 }
 
 output! {
-    /// How a table is backed up.
+    /// The backup settings of a table.
     pub struct ContinuousBackupsDescription {
-        /// Always on, as AWS says.
+        /// Always enabled, as on AWS.
         pub continuous_backups_status: Switch,
-        /// Whether it can be brought back as it was at any time.
+        /// The point-in-time recovery settings.
         pub point_in_time_recovery_description: PointInTimeRecoveryDescription,
     }
 }
 
 output! {
-    /// How a table is backed up.
+    /// The response of the continuous backup actions.
     pub struct ContinuousBackupsResponse {
-        /// That.
+        /// The backup settings.
         pub continuous_backups_description: ContinuousBackupsDescription,
     }
 }
 
 input! {
-    /// Which attribute says when an item ends.
+    /// The requested time to live settings.
     pub struct TimeToLiveInput {
-        /// Whether any does.
+        /// Whether time to live is enabled.
         pub enabled: Option<bool>,
-        /// Its name.
+        /// The attribute's name.
         pub attribute_name: Option<String>,
     }
 }
 
 input! {
-    /// Sets that. It is kept and told; nothing is deleted by it.
+    /// Updates the time to live settings. They are only stored and reported: no items expire.
     pub struct UpdateTimeToLiveRequest {
         /// The table's name or ARN.
         pub table_name: Option<String>,
-        /// That.
+        /// The new settings.
         pub time_to_live_specification: Option<TimeToLiveInput>,
     }
 }
@@ -228,42 +229,42 @@ impl Shape for UpdateTimeToLiveRequest {
 }
 
 output! {
-    /// Which attribute says when an item ends.
+    /// The time to live settings of a table.
     pub struct TimeToLiveSpecification {
-        /// Whether any does.
+        /// Whether time to live is enabled.
         pub enabled: bool,
-        /// Its name.
+        /// The attribute's name.
         pub attribute_name: String,
     }
 }
 
 output! {
-    /// What was set.
+    /// The response of `UpdateTimeToLive`.
     pub struct UpdateTimeToLiveResponse {
-        /// That.
+        /// The new settings.
         pub time_to_live_specification: TimeToLiveSpecification,
     }
 }
 
 output! {
-    /// Which attribute says when an item ends.
+    /// The time to live settings of a table.
     pub struct TimeToLiveDescription {
-        /// Whether any does.
+        /// Whether time to live is enabled.
         pub time_to_live_status: Switch,
-        /// Its name.
+        /// The attribute's name.
         pub attribute_name: Option<String>,
     }
 }
 
 output! {
-    /// Which attribute says when an item ends.
+    /// The response of `DescribeTimeToLive`.
     pub struct DescribeTimeToLiveResponse {
-        /// That.
+        /// The current settings.
         pub time_to_live_description: TimeToLiveDescription,
     }
 }
 
-/// Refuses one of the two that says the opposite.
+/// Rejects an update that conflicts with the current time to live settings.
 pub fn check_time_to_live(
     has: Option<&str>,
     wanted: bool,

@@ -19,7 +19,7 @@ use super::shape::{
 };
 use super::value::{EncodedItem, JsonItem};
 
-/// Refuses a collection that is empty or too long.
+/// Records a violation if a collection is empty or too long.
 fn count(violations: &mut Violations, path: &str, len: Option<usize>, max: usize) {
     if let Some(len) = len {
         violations.length(path, &format!("[{len} members]"), len, 1..=max);
@@ -27,23 +27,23 @@ fn count(violations: &mut Violations, path: &str, len: Option<usize>, max: usize
 }
 
 input! {
-    /// Which items of a table, and what of them.
+    /// The keys and the projection for one table of a batch read.
     pub struct KeysAndAttributes {
         /// Their keys.
         pub keys: Option<Vec<Item>>,
-        /// Legacy: which attributes.
+        /// Legacy: the attributes to return.
         pub attributes_to_get: Option<Vec<String>>,
-        /// Every read is consistent.
+        /// Reads are always consistent here.
         pub consistent_read: Option<bool>,
-        /// What of them.
+        /// The attributes to return.
         pub projection_expression: Option<String>,
-        /// What `#names` stand for.
+        /// The substitutions for `#name` placeholders.
         pub expression_attribute_names: Option<BTreeMap<String, String>>,
     }
 }
 
 impl KeysAndAttributes {
-    /// What of the items is wanted; nothing is everything.
+    /// Parses the projection. An empty result selects all attributes.
     pub fn projection(&self) -> Result<Vec<Path>, DynamoDbError> {
         projection(
             self.projection_expression.as_deref(),
@@ -78,7 +78,7 @@ impl Serialize for KeysAndAttributes {
 input! {
     /// Reads items of some tables.
     pub struct BatchGetItemRequest {
-        /// By table.
+        /// The reads, by table.
         pub request_items: Option<BTreeMap<String, KeysAndAttributes>>,
         /// [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
@@ -135,11 +135,11 @@ impl Shape for BatchGetItemRequest {
 /// Items of some tables.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BatchGetItemResponse {
-    /// Those that there are, by table.
+    /// The items that exist, by table.
     pub responses: BTreeMap<String, Vec<EncodedItem>>,
-    /// What did not fit.
+    /// The keys that did not fit in the response.
     pub unprocessed_keys: BTreeMap<String, KeysAndAttributes>,
-    /// What it cost, if that was asked.
+    /// The consumed capacity, if it was requested.
     pub consumed_capacity: Option<Vec<ConsumedCapacity>>,
 }
 
@@ -158,7 +158,7 @@ impl Serialize for BatchGetItemResponse {
 input! {
     /// An item that is put.
     pub struct PutRequest {
-        /// It.
+        /// The item.
         pub item: Option<Item>,
     }
 }
@@ -166,13 +166,13 @@ input! {
 input! {
     /// An item that is deleted.
     pub struct DeleteRequest {
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
     }
 }
 
 input! {
-    /// One of the two.
+    /// A put or a delete in a batch.
     pub struct WriteRequest {
         /// Put.
         pub put_request: Option<PutRequest>,
@@ -184,7 +184,7 @@ input! {
 input! {
     /// Puts and deletes items of some tables.
     pub struct BatchWriteItemRequest {
-        /// By table.
+        /// The writes, by table.
         pub request_items: Option<BTreeMap<String, Vec<WriteRequest>>>,
         /// [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
@@ -247,18 +247,19 @@ impl Shape for BatchWriteItemRequest {
     }
 }
 
-/// What was not written: nothing, ever. What is not taken is refused as a whole.
+/// The response of `BatchWriteItem`. There are never unprocessed items: a batch that cannot be accepted fails as a
+/// whole.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct BatchWriteItemResponse {
     /// Always empty.
     pub unprocessed_items: BTreeMap<String, ()>,
-    /// What it cost, if that was asked.
+    /// The consumed capacity, if it was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumed_capacity: Option<Vec<ConsumedCapacity>>,
 }
 
-/// One of a transaction's writes.
+/// Declares one kind of write in a transaction.
 macro_rules! transact_input {
     ($(#[$doc:meta])* pub struct $name:ident {
         $($(#[$member_doc:meta])* pub $member:ident: $kind:ty,)*
@@ -271,9 +272,9 @@ macro_rules! transact_input {
                 pub table_name: Option<String>,
                 /// The condition.
                 pub condition_expression: Option<String>,
-                /// What `#names` stand for.
+                /// The substitutions for `#name` placeholders.
                 pub expression_attribute_names: Option<BTreeMap<String, String>>,
-                /// What `:values` stand for.
+                /// The substitutions for `:value` placeholders.
                 pub expression_attribute_values: Option<Item>,
                 /// [`ReturnOnFailure`].
                 pub return_values_on_condition_check_failure: Option<String>,
@@ -317,7 +318,7 @@ macro_rules! transact_input {
 transact_input! {
     /// An item that must meet a condition.
     pub struct TransactCheck {
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
     }
 }
@@ -325,7 +326,7 @@ transact_input! {
 transact_input! {
     /// An item that is put.
     pub struct TransactPut {
-        /// It.
+        /// The item.
         pub item: Option<Item>,
     }
 }
@@ -333,7 +334,7 @@ transact_input! {
 transact_input! {
     /// An item that is deleted.
     pub struct TransactDelete {
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
     }
 }
@@ -341,15 +342,15 @@ transact_input! {
 transact_input! {
     /// An item that is updated.
     pub struct TransactUpdate {
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
-        /// What is done.
+        /// The update expression.
         pub update_expression: Option<String>,
     }
 }
 
 input! {
-    /// One of the four.
+    /// One write of a transaction. Exactly one member must be set.
     pub struct TransactWriteItem {
         /// A check.
         pub condition_check: Option<TransactCheck>,
@@ -365,7 +366,7 @@ input! {
 /// What a transaction does to an item.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TransactAction<'a> {
-    /// Nothing.
+    /// Only checks the condition.
     Check(&'a Item),
     /// Puts it.
     Put(&'a Item),
@@ -375,21 +376,21 @@ pub enum TransactAction<'a> {
     Update(&'a Item, Update),
 }
 
-/// One of a transaction's writes, read out.
+/// A transaction write with its expressions parsed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TransactPart<'a> {
     /// The table's name.
     pub table: &'a str,
-    /// What is done.
+    /// The action on the item.
     pub action: TransactAction<'a>,
-    /// On which condition.
+    /// The condition.
     pub condition: Vec<ConditionStep>,
-    /// Whether the item is told if that does not hold.
+    /// Whether to return the item if the condition fails.
     pub item_on_failure: bool,
 }
 
 impl TransactWriteItem {
-    /// What it says.
+    /// Parses the write's expressions.
     pub fn part(&self) -> Result<TransactPart<'_>, DynamoDbError> {
         const WHAT: &str = "ConditionExpression";
         static NONE: Item = Item::new();
@@ -451,11 +452,11 @@ impl TransactWriteItem {
 }
 
 input! {
-    /// Does all of it or none.
+    /// Applies several writes atomically.
     pub struct TransactWriteItemsRequest {
-        /// What.
+        /// The writes.
         pub transact_items: Option<Vec<TransactWriteItem>>,
-        /// The same one again within 10 minutes is done once.
+        /// The idempotency token. A repeated request within 10 minutes is applied only once.
         pub client_request_token: Option<String>,
         /// [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
@@ -484,11 +485,11 @@ impl Shape for TransactWriteItemsRequest {
     }
 }
 
-/// What a transaction cost, if that was asked.
+/// The response of `TransactWriteItems`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct TransactWriteItemsResponse {
-    /// By table.
+    /// The consumed capacity by table, if it was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumed_capacity: Option<Vec<ConsumedCapacity>>,
 }
@@ -496,19 +497,19 @@ pub struct TransactWriteItemsResponse {
 input! {
     /// An item that is read.
     pub struct TransactGet {
-        /// Its key.
+        /// The item's key.
         pub key: Option<Item>,
         /// The table's name or ARN.
         pub table_name: Option<String>,
-        /// What of it.
+        /// The attributes to return.
         pub projection_expression: Option<String>,
-        /// What `#names` stand for.
+        /// The substitutions for `#name` placeholders.
         pub expression_attribute_names: Option<BTreeMap<String, String>>,
     }
 }
 
 impl TransactGet {
-    /// What of the item is wanted; nothing is everything.
+    /// Parses the projection. An empty result selects all attributes.
     pub fn projection(&self) -> Result<Vec<Path>, DynamoDbError> {
         projection(
             self.projection_expression.as_deref(),
@@ -521,15 +522,15 @@ impl TransactGet {
 input! {
     /// An item that is read.
     pub struct TransactGetItem {
-        /// It.
+        /// The read.
         pub get: Option<TransactGet>,
     }
 }
 
 input! {
-    /// Reads items as they were at one moment.
+    /// Reads several items atomically.
     pub struct TransactGetItemsRequest {
-        /// Which.
+        /// The reads.
         pub transact_items: Option<Vec<TransactGetItem>>,
         /// [`ReturnCapacity`].
         pub return_consumed_capacity: Option<String>,
@@ -562,22 +563,22 @@ impl Shape for TransactGetItemsRequest {
     }
 }
 
-/// An item, if there is one.
+/// The result of one read in a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ItemResponse {
-    /// It.
+    /// The item, if it exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub item: Option<EncodedItem>,
 }
 
-/// Items as they were at one moment.
+/// The response of `TransactGetItems`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct TransactGetItemsResponse {
-    /// In the order of the request.
+    /// The results, in the order of the request.
     pub responses: Vec<ItemResponse>,
-    /// What it cost, if that was asked.
+    /// The consumed capacity, if it was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumed_capacity: Option<Vec<ConsumedCapacity>>,
 }

@@ -1,4 +1,4 @@
-//! What the shapes of this service share.
+//! The validation trait, constraints and enums that DynamoDB requests share.
 
 use levada_types::limits::{TABLE_ARN_LEN_MAX, TABLE_NAME_LEN_MAX, TABLE_NAME_LEN_MIN};
 use levada_wire::kinesis::pattern;
@@ -6,17 +6,17 @@ use levada_wire::model::{Text, Violations, values};
 
 use super::DynamoDbError;
 
-/// What every request can do.
+/// The validation that every request implements.
 pub trait Shape {
-    /// The constraints of the model that it violates.
+    /// Records the violated constraints of the model.
     fn violations(&self, _: &mut Violations) {}
 
-    /// Why it is refused though it violates no constraint, as far as that needs no table.
+    /// Runs the checks beyond the model's constraints that do not depend on the table.
     fn refusal(&self) -> Result<(), DynamoDbError> {
         Ok(())
     }
 
-    /// Everything that can be said against it without looking at the table.
+    /// Runs all checks that do not depend on the table.
     fn validate(&self) -> Result<(), DynamoDbError> {
         let mut violations = Violations::default();
         self.violations(&mut violations);
@@ -65,26 +65,26 @@ pub fn table_name(given: Option<&str>) -> &str {
 }
 
 values! {
-    /// What of the item is returned.
+    /// The attributes that a write returns.
     pub enum ReturnValues {
         /// Nothing.
         #[default]
         None = "NONE",
-        /// It, as it was.
+        /// The whole item before the write.
         AllOld = "ALL_OLD",
-        /// What was updated, as it was.
+        /// The updated attributes before the write.
         UpdatedOld = "UPDATED_OLD",
-        /// It, as it is.
+        /// The whole item after the write.
         AllNew = "ALL_NEW",
-        /// What was updated, as it is.
+        /// The updated attributes after the write.
         UpdatedNew = "UPDATED_NEW",
     }
 }
 
 values! {
-    /// What of the item is returned if a condition does not hold.
+    /// The attributes to return if a condition fails.
     pub enum ReturnOnFailure {
-        /// It.
+        /// The whole item.
         AllOld = "ALL_OLD",
         /// Nothing.
         #[default]
@@ -93,20 +93,20 @@ values! {
 }
 
 values! {
-    /// Whether a request asks what it cost.
+    /// The level of detail at which consumed capacity is returned.
     pub enum ReturnCapacity {
         /// By table and index.
         Indexes = "INDEXES",
-        /// In all.
+        /// Only the total.
         Total = "TOTAL",
-        /// No.
+        /// Not returned.
         #[default]
         None = "NONE",
     }
 }
 
 values! {
-    /// How tests of a legacy request are joined.
+    /// The operator that combines legacy conditions.
     pub enum ConditionalOperator {
         /// All must hold.
         #[default]
@@ -117,26 +117,26 @@ values! {
 }
 
 values! {
-    /// What a query or a scan answers.
+    /// The attributes that a query or a scan returns.
     pub enum Select {
-        /// Items.
+        /// All attributes.
         #[default]
         AllAttributes = "ALL_ATTRIBUTES",
-        /// What an index holds of them.
+        /// The attributes that the index projects.
         AllProjectedAttributes = "ALL_PROJECTED_ATTRIBUTES",
         /// Some attributes.
         SpecificAttributes = "SPECIFIC_ATTRIBUTES",
-        /// How many there are.
+        /// Only the number of items.
         Count = "COUNT",
     }
 }
 
-/// The value of that name, which was checked; the default if there is none.
+/// Converts a validated enum name. Returns the default if it is absent.
 pub(super) fn named<T: levada_wire::model::Values + Default>(name: Option<&str>) -> T {
     name.and_then(T::from_name).unwrap_or_default()
 }
 
-/// Refuses members of both kinds in one request.
+/// Rejects a request that mixes legacy parameters and expressions.
 pub(super) fn one_kind(
     legacy: &[(&str, bool)],
     expressions: &[(&str, bool)],

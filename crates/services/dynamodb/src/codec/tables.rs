@@ -25,29 +25,29 @@ values! {
 }
 
 values! {
-    /// A part of a key.
+    /// The role of a key attribute.
     pub enum KeyType {
-        /// The first.
+        /// The partition key.
         #[default]
         Hash = "HASH",
-        /// The second.
+        /// The sort key.
         Range = "RANGE",
     }
 }
 
 values! {
-    /// How a table is paid for.
+    /// The billing mode of a table.
     pub enum BillingMode {
-        /// By what was ordered.
+        /// Provisioned capacity.
         #[default]
         Provisioned = "PROVISIONED",
-        /// By what is used.
+        /// On-demand capacity.
         PayPerRequest = "PAY_PER_REQUEST",
     }
 }
 
 values! {
-    /// What an index holds.
+    /// The attributes that an index projects.
     pub enum ProjectionType {
         /// Whole items.
         #[default]
@@ -60,26 +60,26 @@ values! {
 }
 
 values! {
-    /// What it costs to store a table, and to use it.
+    /// The storage class of a table.
     pub enum TableClass {
-        /// Less to use.
+        /// Lower request cost.
         #[default]
         Standard = "STANDARD",
-        /// Less to store.
+        /// Lower storage cost.
         InfrequentAccess = "STANDARD_INFREQUENT_ACCESS",
     }
 }
 
 values! {
-    /// How far a table or an index has come.
+    /// The status of a table or an index.
     pub enum TableStatus {
-        /// It is being made.
+        /// Being created.
         Creating = "CREATING",
-        /// It is being changed.
+        /// Being updated.
         Updating = "UPDATING",
-        /// It is being deleted.
+        /// Being deleted.
         Deleting = "DELETING",
-        /// It can be used.
+        /// Ready for use.
         #[default]
         Active = "ACTIVE",
     }
@@ -88,7 +88,7 @@ values! {
 input! {
     /// The type of an attribute that is a key.
     pub struct AttributeDefinitionInput {
-        /// Its name.
+        /// The attribute's name.
         pub attribute_name: Option<String>,
         /// [`ScalarType`].
         pub attribute_type: Option<String>,
@@ -96,7 +96,7 @@ input! {
 }
 
 input! {
-    /// A part of a key.
+    /// An attribute of a key schema.
     pub struct KeySchemaElementInput {
         /// The attribute.
         pub attribute_name: Option<String>,
@@ -106,35 +106,35 @@ input! {
 }
 
 input! {
-    /// What was ordered.
+    /// The provisioned throughput.
     pub struct ThroughputInput {
-        /// Units of reading.
+        /// Read capacity units.
         pub read_capacity_units: Option<i64>,
-        /// Units of writing.
+        /// Write capacity units.
         pub write_capacity_units: Option<i64>,
     }
 }
 
 input! {
-    /// What an index holds.
+    /// The attributes that an index projects.
     pub struct ProjectionInput {
         /// [`ProjectionType`].
         pub projection_type: Option<String>,
-        /// `INCLUDE`: which attributes beside the keys.
+        /// The projected non-key attributes, for `INCLUDE`.
         pub non_key_attributes: Option<Vec<String>>,
     }
 }
 
 input! {
-    /// An index that is made, changed or deleted, by what it says of it.
+    /// An index to create, update or delete. The action determines which members apply.
     pub struct IndexInput {
-        /// Its name.
+        /// The index's name.
         pub index_name: Option<String>,
-        /// Its key.
+        /// The key schema.
         pub key_schema: Option<Vec<KeySchemaElementInput>>,
-        /// What it holds.
+        /// The projected attributes.
         pub projection: Option<ProjectionInput>,
-        /// What was ordered for it.
+        /// The index's provisioned throughput.
         pub provisioned_throughput: Option<ThroughputInput>,
         /// Ignored.
         pub on_demand_throughput: Option<OnDemandThroughputInput>,
@@ -146,11 +146,11 @@ input! {
 input! {
     /// A change of the indexes.
     pub struct IndexUpdateInput {
-        /// One is made.
+        /// Creates an index.
         pub create: Option<IndexInput>,
-        /// Other throughput.
+        /// Changes an index's throughput.
         pub update: Option<IndexInput>,
-        /// One is deleted.
+        /// Deletes an index.
         pub delete: Option<IndexInput>,
     }
 }
@@ -158,7 +158,7 @@ input! {
 input! {
     /// Whether changes are streamed.
     pub struct StreamSpecificationInput {
-        /// Whether they are.
+        /// Whether the stream is enabled.
         pub stream_enabled: Option<bool>,
         /// The images in each record.
         pub stream_view_type: Option<String>,
@@ -166,35 +166,35 @@ input! {
 }
 
 input! {
-    /// Makes a table.
+    /// Creates a table.
     pub struct CreateTableRequest {
-        /// Its name.
+        /// The table's name.
         pub table_name: Option<String>,
-        /// The types of its keys, and those of its indexes.
+        /// The types of the key attributes of the table and its indexes.
         pub attribute_definitions: Option<Vec<AttributeDefinitionInput>>,
-        /// Its key.
+        /// The key schema.
         pub key_schema: Option<Vec<KeySchemaElementInput>>,
-        /// Refused.
+        /// Rejected.
         pub local_secondary_indexes: Option<Vec<Unsupported>>,
-        /// Its indexes.
+        /// The global secondary indexes.
         pub global_secondary_indexes: Option<Vec<IndexInput>>,
-        /// Refused.
+        /// Rejected.
         pub vector_indexes: Option<Vec<Unsupported>>,
         /// [`BillingMode`].
         pub billing_mode: Option<String>,
-        /// What was ordered.
+        /// The provisioned throughput.
         pub provisioned_throughput: Option<ThroughputInput>,
-        /// Its stream.
+        /// The stream settings.
         pub stream_specification: Option<StreamSpecificationInput>,
-        /// Its policy.
+        /// The resource policy.
         pub resource_policy: Option<String>,
-        /// Its tags.
+        /// The tags.
         pub tags: Option<Vec<TagInput>>,
-        /// Kept, and told.
+        /// The table class, which is only stored and reported.
         pub table_class: Option<String>,
-        /// Whether it cannot be deleted.
+        /// Whether deletion protection is enabled.
         pub deletion_protection_enabled: Option<bool>,
-        /// The key that it is encrypted with: kept, and told.
+        /// The encryption settings, which are only stored and reported.
         #[serde(rename = "SSESpecification")]
         pub encryption: Option<EncryptionInput>,
         /// Ignored.
@@ -338,14 +338,14 @@ impl Shape for CreateTableRequest {
 
 const BILLING_ON_DEMAND: &str = "PAY_PER_REQUEST";
 
-/// More indexes than a table may have.
+/// The error for exceeding a table's index limit.
 pub fn too_many_indexes() -> DynamoDbError {
     DynamoDbError::invalid(format_args!(
         "GlobalSecondaryIndex count exceeds the per-table limit of {TABLE_INDEXES_MAX}"
     ))
 }
 
-/// A request that names a table and no more.
+/// Declares a request whose only member is the table name.
 macro_rules! table_input {
     ($($(#[$doc:meta])* $name:ident;)*) => {
         $(
@@ -377,23 +377,23 @@ table_input! {
 input! {
     /// Changes a table.
     pub struct UpdateTableRequest {
-        /// Its name or ARN.
+        /// The table's name or ARN.
         pub table_name: Option<String>,
         /// The types of new indexes' keys.
         pub attribute_definitions: Option<Vec<AttributeDefinitionInput>>,
         /// [`BillingMode`].
         pub billing_mode: Option<String>,
-        /// What was ordered.
+        /// The provisioned throughput.
         pub provisioned_throughput: Option<ThroughputInput>,
         /// Changes of its indexes.
         pub global_secondary_index_updates: Option<Vec<IndexUpdateInput>>,
-        /// Its stream.
+        /// The stream settings.
         pub stream_specification: Option<StreamSpecificationInput>,
-        /// Kept, and told.
+        /// The table class, which is only stored and reported.
         pub table_class: Option<String>,
-        /// Whether it cannot be deleted.
+        /// Whether deletion protection is enabled.
         pub deletion_protection_enabled: Option<bool>,
-        /// The key that it is encrypted with: kept, and told.
+        /// The encryption settings, which are only stored and reported.
         #[serde(rename = "SSESpecification")]
         pub encryption: Option<EncryptionInput>,
         /// Ignored.
@@ -497,11 +497,11 @@ impl Shape for UpdateTableRequest {
 }
 
 input! {
-    /// Asks for a page of the tables' names.
+    /// Requests a page of the tables' names.
     pub struct ListTablesRequest {
-        /// The last name of the page before.
+        /// The last name of the previous page.
         pub exclusive_start_table_name: Option<String>,
-        /// Names of the page.
+        /// The page size.
         pub limit: Option<i64>,
     }
 }
@@ -520,9 +520,9 @@ impl Shape for ListTablesRequest {
 output! {
     /// A page of the tables' names.
     pub struct ListTablesResponse {
-        /// They, in order.
+        /// The table names, sorted.
         pub table_names: Vec<String>,
-        /// The last one, if there are more.
+        /// The last name of the page, if more follow.
         pub last_evaluated_table_name: Option<String>,
     }
 }

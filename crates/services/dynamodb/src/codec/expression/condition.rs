@@ -1,4 +1,4 @@
-//! Conditions: `a = :v AND (attribute_exists(b) OR NOT c IN (:x, :y))`, and those of them that choose keys.
+//! Parses condition expressions, such as `a = :v AND (attribute_exists(b) OR NOT c IN (:x, :y))`, and key conditions.
 
 use levada_types::AttributeValue;
 use levada_types::limits::IN_OPERANDS_MAX;
@@ -10,11 +10,11 @@ use crate::codec::DynamoDbError;
 
 type Steps = Vec<ConditionStep>;
 
-/// The names of the ten types, in the order in which AWS tells them.
+/// The names of the ten types, in the order in which AWS's errors list them.
 const TYPES: [&str; 10] = ["B", "NULL", "SS", "BOOL", "L", "BS", "N", "NS", "S", "M"];
 
 impl Parser<'_, '_> {
-    /// A whole condition.
+    /// Parses a complete condition.
     pub(super) fn condition(&mut self) -> Result<Steps, DynamoDbError> {
         let mut steps = Vec::new();
         self.or(&mut steps)?;
@@ -152,7 +152,7 @@ impl Parser<'_, '_> {
         ))
     }
 
-    /// Refuses a value of a type that the operator does not take.
+    /// Rejects a value whose type the operator does not support.
     fn must_be(
         &self,
         operator: &str,
@@ -244,7 +244,7 @@ fn path_of(operand: &Operand) -> String {
     }
 }
 
-/// How a query's range keys are chosen.
+/// A query's comparison on the range key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RangeTest {
     /// Equal.
@@ -259,23 +259,23 @@ pub enum RangeTest {
     Ge,
     /// Within bounds, both included.
     Between,
-    /// Beginning so.
+    /// Has this prefix.
     BeginsWith,
 }
 
-/// The keys of a query.
+/// The key condition of a query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct KeyQuery {
     /// The hash key's value.
     pub hash: AttributeValue,
-    /// Which range keys: by what, a value, and of `BETWEEN` a second one.
+    /// The range key condition: the comparison, its value, and the upper bound for `BETWEEN`.
     pub range: Option<(RangeTest, AttributeValue, Option<AttributeValue>)>,
 }
 
-/// What a key condition chooses of a table or an index with these keys.
+/// Extracts the key condition for a table or an index with these keys.
 ///
 /// # Errors
-/// When it says anything else than the value of the hash key, and one thing of the range key.
+/// The condition is not an equality on the hash key with at most one comparison on the range key.
 pub fn key_query(
     steps: &[ConditionStep],
     hash: &str,

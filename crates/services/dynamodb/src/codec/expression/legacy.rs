@@ -1,5 +1,5 @@
-//! What requests said before there were expressions: `Expected`, `AttributeUpdates`, `KeyConditions` and filters, as the
-//! steps that expressions become.
+//! Converts the legacy parameters `Expected`, `AttributeUpdates`, `KeyConditions` and the filters to the same steps as
+//! expressions.
 //!
 //! Source: "Legacy conditional parameters" in the DynamoDB developer guide.
 
@@ -12,25 +12,25 @@ use super::{Comparator, ConditionStep, KeyQuery, Operand, Path, SetStep, Update,
 use crate::codec::DynamoDbError;
 
 input! {
-    /// What an attribute is expected to be.
+    /// A legacy condition in `Expected`.
     pub struct ExpectedAttributeValue {
-        /// Equal to this.
+        /// The value that the attribute must equal.
         pub value: Option<AttributeValue>,
-        /// Whether it is there; true without a value makes no sense.
+        /// Whether the attribute must exist. True requires a value.
         pub exists: Option<bool>,
-        /// How it compares to the list.
+        /// The comparison operator.
         pub comparison_operator: Option<String>,
-        /// What it is compared to.
+        /// The operands of the comparison.
         pub attribute_value_list: Option<Vec<AttributeValue>>,
     }
 }
 
 input! {
-    /// What is done to an attribute.
+    /// A legacy update of one attribute.
     pub struct AttributeValueUpdate {
-        /// With what.
+        /// The operand of the update.
         pub value: Option<AttributeValue>,
-        /// `PUT`, `ADD` or `DELETE`; `PUT` if it is not said.
+        /// `PUT`, `ADD` or `DELETE`. The default is `PUT`.
         pub action: Option<String>,
     }
 }
@@ -38,9 +38,9 @@ input! {
 input! {
     /// A condition on an attribute.
     pub struct Condition {
-        /// What it is compared to.
+        /// The operands of the comparison.
         pub attribute_value_list: Option<Vec<AttributeValue>>,
-        /// How.
+        /// The comparison operator.
         pub comparison_operator: Option<String>,
     }
 }
@@ -129,7 +129,7 @@ pub fn key_conditions(
     hash: &str,
     range: Option<&str>,
 ) -> Result<KeyQuery, DynamoDbError> {
-    // The hash key's first: what is said of others is told of as of the range key.
+    // Sort the hash key first, because errors about any other attribute are reported as range key errors.
     let mut named: Vec<(&String, &Condition)> = conditions.iter().collect();
     named.sort_by_key(|(name, _)| *name != hash);
     let mut steps = Vec::new();
@@ -153,7 +153,7 @@ pub fn projection_of_names(names: Option<&[String]>) -> Vec<Path> {
     names.into_iter().flatten().map(Path::attribute).collect()
 }
 
-/// Tests that all, or some, must hold.
+/// Combines conditions with `AND` or `OR`.
 fn joined(tests: Vec<Steps>, operator: Option<&str>) -> Steps {
     let mut steps = Vec::new();
     for test in tests {

@@ -1,6 +1,6 @@
-//! An expression's words.
+//! Splits an expression into tokens.
 
-/// A word, and where it stands.
+/// A token and its offset in the expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Token<'a> {
     pub(super) kind: Kind,
@@ -8,7 +8,7 @@ pub(super) struct Token<'a> {
     at: usize,
 }
 
-/// What a word is.
+/// The type of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// A name, a keyword or a function.
@@ -17,15 +17,15 @@ pub(super) enum Kind {
     Name,
     /// `:value`.
     Value,
-    /// A place in a list.
+    /// A list index.
     Number,
-    /// Anything else.
+    /// An operator or punctuation.
     Sign,
     /// The end of the expression.
     End,
 }
 
-/// The words of an expression, the last of which is its end; or the text that is none.
+/// Returns the tokens, ending with [`Kind::End`], or the offset and text of an invalid token.
 pub(super) fn words(text: &str) -> Result<Vec<Token<'_>>, (usize, &str)> {
     let mut tokens = Vec::new();
     let mut at = 0;
@@ -78,18 +78,18 @@ fn run(text: &str, is_in: impl Fn(char) -> bool) -> usize {
 }
 
 impl Token<'_> {
-    /// Whether it is this keyword, in letters of any size.
+    /// Whether the token is this keyword, ignoring case.
     pub(super) fn is_keyword(&self, keyword: &str) -> bool {
         self.kind == Kind::Word && self.text.eq_ignore_ascii_case(keyword)
     }
 
-    /// Whether it is this sign.
+    /// Whether the token is this operator or punctuation.
     pub(super) fn is_sign(&self, sign: &str) -> bool {
         self.kind == Kind::Sign && self.text == sign
     }
 }
 
-/// The words around one, as AWS shows where an error is.
+/// The text around a token, as AWS quotes it in syntax errors.
 pub(super) fn near<'a>(text: &'a str, tokens: &[Token<'_>], place: usize) -> &'a str {
     let from = tokens.get(place.saturating_sub(1)).map_or(0, |t| t.at);
     let to = tokens
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_expression_is_cut_into_words() {
+    fn expression_is_split_into_tokens() {
         let tokens = words("#a.b[10]<>:v AND size(c)>=:w").unwrap();
         let texts: Vec<&str> = tokens.iter().map(|t| t.text).collect();
         assert_eq!(

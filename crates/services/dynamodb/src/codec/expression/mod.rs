@@ -1,7 +1,7 @@
-//! Expressions: conditions, filters, updates, projections, as DynamoDB's grammar has them, and as steps for the engine.
+//! Parses condition, filter, update and projection expressions into steps for the engine.
 //!
-//! Names and values that an expression refers to are put in their places here. Reserved words are taken as names: who
-//! was refused by AWS is not refused here. Source: "Using expressions in DynamoDB" in the developer guide.
+//! Placeholders for names and values are substituted here. Unlike AWS, Levada accepts reserved words as attribute
+//! names. Source: "Using expressions in DynamoDB" in the developer guide.
 
 mod condition;
 mod expansion;
@@ -28,23 +28,23 @@ use parser::Parser;
 /// A step of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PathStep {
-    /// Into a map.
+    /// A map key.
     Name(String),
-    /// Into a list.
+    /// A list index.
     Index(u32),
 }
 
-/// Where a value is in an item; it begins with a name.
+/// The path of a value in an item. It starts with an attribute name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Path(pub Vec<PathStep>);
 
 impl Path {
-    /// An attribute of the item.
+    /// The path of a top-level attribute.
     pub fn attribute(name: impl Into<String>) -> Self {
         Self(vec![PathStep::Name(name.into())])
     }
 
-    /// The attribute that it is in.
+    /// The name of the top-level attribute.
     pub fn first(&self) -> &str {
         match self.0.first() {
             Some(PathStep::Name(name)) => name,
@@ -67,14 +67,14 @@ impl fmt::Display for Path {
     }
 }
 
-/// What is compared.
+/// An operand of a comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operand {
-    /// What an item has there.
+    /// The item's value at a path.
     Path(Path),
     /// A value of the request.
     Value(AttributeValue),
-    /// The size of what an item has there.
+    /// The size of the item's value at a path.
     Size(Path),
 }
 
@@ -95,65 +95,65 @@ pub enum Comparator {
     Ge,
 }
 
-/// A step of a condition, for a machine with a stack: tests push, the last three take.
+/// A step of a condition for a stack machine. Tests push a result; `And`, `Or` and `Not` pop their operands.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ConditionStep {
     /// Two values compared.
     Compare(Comparator, Operand, Operand),
     /// Within bounds, both included.
     Between(Operand, Operand, Operand),
-    /// Equal to one of some.
+    /// `IN`.
     AnyOf(Operand, Vec<Operand>),
-    /// It is there.
+    /// `attribute_exists`.
     Exists(Path),
-    /// It is not.
+    /// `attribute_not_exists`.
     Absent(Path),
-    /// Of the type of that name.
+    /// `attribute_type`.
     HasType(Path, String),
-    /// A string or bytes that begin so.
+    /// `begins_with`, on a string or binary value.
     BeginsWith(Operand, Operand),
-    /// A string that contains it, or a set or list that has it.
+    /// `contains`, on a string, set or list.
     Contains(Operand, Operand),
-    /// Both of the last two.
+    /// True if both of the top two results are.
     And,
-    /// One of the last two.
+    /// True if either of the top two results is.
     Or,
-    /// Not the last one.
+    /// Negates the top result.
     Not,
 }
 
-/// A step of what an attribute is set to, for a machine with a stack.
+/// A step of a `SET` value for a stack machine.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SetStep {
-    /// Pushes what the item has there.
+    /// Pushes the item's value at a path.
     Path(Path),
     /// Pushes a value of the request.
     Value(AttributeValue),
-    /// Replaces the last one by what the item has there, if it has.
+    /// Replaces the top value with the item's value at a path, if that exists.
     IfNotExists(Path),
-    /// Adds the last two.
+    /// Adds the top two values.
     Plus,
-    /// Takes the last one from the one before.
+    /// Subtracts the top value from the one below it.
     Minus,
-    /// Puts the last list behind the one before.
+    /// Appends the top list to the one below it.
     ListAppend,
 }
 
 /// An update.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Update {
-    /// What is set, and to what.
+    /// The `SET` actions: each path and its new value.
     pub set: Vec<(Path, Vec<SetStep>)>,
-    /// What is taken away.
+    /// The paths to remove.
     pub remove: Vec<Path>,
-    /// Numbers and sets that are added to.
+    /// The `ADD` actions on numbers and sets.
     pub add: Vec<(Path, AttributeValue)>,
-    /// Sets that elements are taken from.
+    /// The `DELETE` actions, which remove elements from sets.
     pub delete: Vec<(Path, AttributeValue)>,
 }
 
 impl Update {
-    /// Everything that it touches.
+    /// All paths that the update modifies.
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
         let set = self.set.iter().map(|(path, _)| path);
         let others = self.add.iter().chain(&self.delete).map(|(path, _)| path);
@@ -161,7 +161,7 @@ impl Update {
     }
 }
 
-/// The names and values that a request's expressions may refer to, and those that they did.
+/// The name and value placeholders of a request, and which of them its expressions have used.
 #[derive(Debug)]
 pub struct Variables<'a> {
     names: Option<&'a BTreeMap<String, String>>,
@@ -173,7 +173,7 @@ pub struct Variables<'a> {
 }
 
 impl<'a> Variables<'a> {
-    /// Those of a request.
+    /// Validates the placeholders of a request.
     pub fn new(
         names: Option<&'a BTreeMap<String, String>>,
         values: Option<&'a Item>,
@@ -186,7 +186,7 @@ impl<'a> Variables<'a> {
                 .map(|(key, v)| key.len() + v.size())
                 .sum::<usize>();
         if bytes > EXPRESSION_VARIABLES_BYTES_MAX {
-            // From memory.
+            // AWS's message, written from memory.
             return Err(DynamoDbError::validation(
                 "The total size of ExpressionAttributeNames and ExpressionAttributeValues has exceeded the maximum allowed size",
             ));
@@ -208,7 +208,7 @@ impl<'a> Variables<'a> {
         })
     }
 
-    /// A condition of the request's member `what`; no steps if there is none.
+    /// Parses the condition in the request member `what`. Returns no steps if it is absent.
     pub fn condition(
         &mut self,
         what: &'static str,
@@ -217,12 +217,12 @@ impl<'a> Variables<'a> {
         self.parse(what, text, |parser| parser.condition())
     }
 
-    /// An update.
+    /// Parses an update expression.
     pub fn update(&mut self, text: Option<&str>) -> Result<Update, DynamoDbError> {
         self.parse("UpdateExpression", text, |parser| parser.update())
     }
 
-    /// A projection; no paths if there is none.
+    /// Parses a projection expression. Returns no paths if it is absent.
     pub fn projection(&mut self, text: Option<&str>) -> Result<Vec<Path>, DynamoDbError> {
         self.parse("ProjectionExpression", text, |parser| parser.projection())
     }
@@ -254,7 +254,7 @@ impl<'a> Variables<'a> {
         Ok(parsed)
     }
 
-    /// All expressions were read: refuses what none of them refers to.
+    /// Call this after parsing all expressions. Fails if a placeholder is unused.
     pub fn finish(self) -> Result<(), DynamoDbError> {
         let given = [
             (

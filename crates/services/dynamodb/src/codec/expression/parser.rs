@@ -1,4 +1,4 @@
-//! What all expressions share: words taken one after the other, names and values put in their places, paths.
+//! The parser code that all expressions share: token handling, placeholder substitution and paths.
 
 use levada_types::AttributeValue;
 use levada_types::limits::EXPRESSION_OPERATORS_MAX;
@@ -50,12 +50,12 @@ impl<'v, 'a> Parser<'v, 'a> {
         })
     }
 
-    /// A refusal that names the member.
+    /// Builds a validation error that names the request member.
     pub(super) fn refuse(&self, message: impl std::fmt::Display) -> DynamoDbError {
         DynamoDbError::validation(format!("Invalid {}: {message}", self.what))
     }
 
-    /// The word that comes next does not belong there.
+    /// Builds the syntax error for an unexpected next token.
     pub(super) fn unexpected(&self) -> DynamoDbError {
         let near = near(self.text, &self.tokens, self.place);
         self.refuse(format_args!(
@@ -65,11 +65,11 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     pub(super) fn peek(&self) -> &Token<'v> {
-        // The last one is the end, and is never taken.
+        // The last token marks the end, and is never consumed.
         &self.tokens[self.place.min(self.tokens.len() - 1)]
     }
 
-    /// Whether a sign follows the word that comes next.
+    /// Whether the token after the next one is `sign`.
     pub(super) fn sign_follows(&self, sign: &str) -> bool {
         self.tokens
             .get(self.place + 1)
@@ -127,14 +127,14 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(())
     }
 
-    /// Reads what is within parentheses, or behind a `NOT`.
+    /// Parses one nested level: inside parentheses, or after `NOT`.
     pub(super) fn nested<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, DynamoDbError>,
     ) -> Result<T, DynamoDbError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            // From memory.
+            // AWS's message, written from memory.
             return Err(self.refuse("The expression is nested too deeply"));
         }
         let result = read(self);
@@ -151,7 +151,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(())
     }
 
-    /// The name that a word stands for.
+    /// Resolves a token to an attribute name.
     fn name(&mut self, token: &Token<'_>) -> Result<String, DynamoDbError> {
         if token.kind == Kind::Word {
             return Ok(token.text.to_owned());
@@ -168,7 +168,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(name.clone())
     }
 
-    /// The value that comes next.
+    /// Parses a value placeholder.
     pub(super) fn value(&mut self) -> Result<AttributeValue, DynamoDbError> {
         if self.peek().kind != Kind::Value {
             return Err(self.unexpected());
@@ -189,7 +189,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(value.clone())
     }
 
-    /// The path that comes next.
+    /// Parses a path.
     pub(super) fn path(&mut self) -> Result<Path, DynamoDbError> {
         let mut steps = Vec::new();
         loop {
@@ -215,7 +215,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
     }
 
-    /// A list of paths.
+    /// Parses a list of paths.
     pub(super) fn projection(&mut self) -> Result<Vec<Path>, DynamoDbError> {
         let mut paths = vec![self.path()?];
         while self.take_sign(",") {
@@ -225,13 +225,13 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(paths)
     }
 
-    /// Refuses paths of which one is in another, or goes through what another says is of another type.
+    /// Rejects paths that overlap, or that use the same value as both a map and a list.
     pub(super) fn refuse_overlaps<'p>(
         &self,
         paths: impl Iterator<Item = &'p Path>,
     ) -> Result<(), DynamoDbError> {
         let mut paths: Vec<&Path> = paths.collect();
-        // Where one is in another, they are neighbours in this order; or what is between is in it as well.
+        // In this order, a path that contains others is directly followed by one of them.
         paths.sort_by_key(|path| order_of(path));
         for pair in paths.windows(2) {
             let (one, two) = (pair[0], pair[1]);
@@ -251,7 +251,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 }
 
-/// Sorts places in lists before names.
+/// A sort key that orders list indexes before names.
 fn order_of(path: &Path) -> Vec<(u8, String, u32)> {
     let steps = path.0.iter().map(|step| match step {
         PathStep::Index(index) => (0, String::new(), *index),

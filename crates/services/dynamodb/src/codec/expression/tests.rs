@@ -1,4 +1,4 @@
-//! Expressions as text, and what becomes of them.
+//! Tests of expression parsing.
 
 use super::*;
 
@@ -43,7 +43,7 @@ fn path(name: &str) -> Path {
 }
 
 #[test]
-fn conditions_become_steps() {
+fn conditions_parse_into_stack_machine_steps() {
     let steps = condition("attribute_exists(#pk) AND #a = :s OR NOT (b > :one)").unwrap();
     let value = |name: &str| Operand::Value(values()[name].clone());
     assert_eq!(
@@ -71,7 +71,7 @@ fn conditions_become_steps() {
 }
 
 #[test]
-fn what_the_lock_client_says_is_understood() {
+fn lock_client_expressions_are_parsed() {
     for text in [
         "attribute_not_exists(#pk)",
         "attribute_exists(#pk) AND #a = :s",
@@ -84,7 +84,7 @@ fn what_the_lock_client_says_is_understood() {
 }
 
 #[test]
-fn what_is_wrong_is_told_in_words() {
+fn invalid_conditions_return_aws_error_messages() {
     for (text, told) in [
         (
             "a = = :s",
@@ -144,7 +144,7 @@ fn what_is_wrong_is_told_in_words() {
 }
 
 #[test]
-fn updates_have_four_sections() {
+fn update_parses_set_remove_add_and_delete_clauses() {
     let text = "SET a = if_not_exists(a, :one) + :two, l = list_append(:list, l) REMOVE c, d[1] ADD n :one DELETE s :set";
     let parsed = update(text).unwrap();
     let value = |name: &str| SetStep::Value(values()[name].clone());
@@ -172,7 +172,7 @@ fn updates_have_four_sections() {
 }
 
 #[test]
-fn bounds_hold() {
+fn expressions_over_the_limits_are_rejected() {
     let long = format!("a = :s AND {}", "b = :s AND ".repeat(400));
     assert!(
         condition(&long)
@@ -192,7 +192,7 @@ fn bounds_hold() {
 }
 
 #[test]
-fn what_no_expression_refers_to_is_refused() {
+fn unused_placeholders_are_rejected() {
     let (names, values) = (names(), values());
     let mut variables = Variables::new(Some(&names), Some(&values)).unwrap();
     let steps = variables.condition("ConditionExpression", Some("#a = :s AND #b = :one"));
@@ -209,7 +209,7 @@ fn what_no_expression_refers_to_is_refused() {
 }
 
 #[test]
-fn a_key_condition_says_one_thing_of_each_key() {
+fn key_condition_allows_one_comparison_per_key() {
     let query = |text: &str| {
         let steps = condition(text).unwrap();
         key_query(&steps, "h", Some("r")).map_err(|error| error.message.into_owned())
@@ -240,7 +240,7 @@ fn a_key_condition_says_one_thing_of_each_key() {
 }
 
 #[test]
-fn legacy_conditions_become_the_same_steps() {
+fn legacy_conditions_produce_the_same_steps_as_expressions() {
     let value = values()[":s"].clone();
     let equal = ExpectedAttributeValue {
         value: Some(value.clone()),

@@ -13,7 +13,7 @@ const LIST_COPIES_MAX: usize = 4;
 const SECTIONS: [&str; 4] = ["SET", "REMOVE", "ADD", "DELETE"];
 
 impl Parser<'_, '_> {
-    /// A whole update.
+    /// Parses a complete update expression.
     pub(super) fn update(&mut self) -> Result<Update, DynamoDbError> {
         let mut update = Update::default();
         let mut seen: Vec<&str> = Vec::new();
@@ -180,7 +180,7 @@ fn copies_into_lists(update: &Update) -> usize {
     sources.iter().map(copies).max().unwrap_or(0)
 }
 
-/// A type as this message has it.
+/// The name of a value's type in operand type errors.
 fn told(value: &AttributeValue) -> &'static str {
     match value {
         AttributeValue::S(_) => "STRING",

@@ -1,4 +1,5 @@
-//! Measures what a message costs: `cargo run --release -p levada-policy --example filter_speed [SUBSCRIPTIONS]`.
+//! Measures the cost of filtering a message: `cargo run --release -p levada-policy --example filter_speed
+//! [SUBSCRIPTIONS]`.
 //!
 //! Uses subscriptions of several kinds, of which ten match each message; then a million simple ones, whose memory it
 //! prints too, as Linux reports it. Nothing is asserted.
@@ -87,7 +88,7 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// An index of subscriptions, `of_a_group` in each group.
+/// Builds an index with `per_group` subscriptions in each group.
 fn filled(
     count: u32,
     of_a_group: u32,

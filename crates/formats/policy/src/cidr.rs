@@ -43,7 +43,7 @@ impl Cidr {
         Some(Self(IpNet::new(ip, prefix_len).ok()?.trunc()))
     }
 
-    /// A range, or one address, which is a range of all its bits.
+    /// Parses a range, or a single address as a range with the full prefix length.
     pub(crate) fn parse_or_address(text: &str) -> Result<Self, String> {
         text.parse::<IpAddr>()
             .map_or_else(|_| Self::parse(text), |ip| Ok(Self(ip.into())))
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_has_its_addresses() {
+    fn range_contains_only_its_addresses() {
         let cases = [
             ("10.0.0.0/24", "10.0.0.0", true),
             ("10.0.0.0/24", "10.0.0.255", true),
@@ -93,7 +93,7 @@ mod tests {
 
     /// The messages are those of AWS's rules library (aws/event-ruler, CIDR).
     #[test]
-    fn what_is_no_range() {
+    fn invalid_ranges_return_aws_error_messages() {
         let cases = [
             ("10.0.0.0", "Malformed CIDR, one '/' required"),
             ("10.0.0.0/8/8", "Malformed CIDR, one '/' required"),

@@ -1,11 +1,11 @@
-//! The policy languages of the AWS services, as functions of their texts.
+//! Parsers and evaluators for the policy languages of the AWS services.
 //!
 //! [`filter`]: which subscription of a topic gets which message. [`pattern`]: which events a function gets. [`iam`]:
 //! who may do what to a queue or a topic.
 //!
-//! This crate must not know where policies are kept, what a request is or what time it is: it has no I/O, no clock and
-//! no state but what it is given. It never panics, whatever the text, and its recursion is bounded. The gateway
-//! validates policies with it, and publishing asks it which subscriptions get a message.
+//! This crate must not know about policy storage, request handling or time: it has no I/O, no clock and no global
+//! state. It never panics on any input, and its recursion is bounded. The gateway uses it to validate policies, and
+//! publishing uses it to select subscriptions.
 
 mod cidr;
 pub mod filter;

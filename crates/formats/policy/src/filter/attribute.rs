@@ -1,14 +1,13 @@
 //! A message attribute as a filter sees it.
 
-/// An attribute of a message, borrowed from wherever the caller has it.
+/// A borrowed message attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FilterAttribute<'a> {
     /// Its name.
     pub name: &'a str,
-    /// `String`, `String.Array`, `Number`, `Number.Array` or `Binary`, with or without a label of the sender's behind
-    /// it.
+    /// `String`, `String.Array`, `Number`, `Number.Array` or `Binary`, with an optional custom suffix.
     pub data_type: &'a str,
-    /// Its value as text. That of a binary one is not looked at.
+    /// The value as text. It is ignored for a binary attribute.
     pub value: &'a str,
 }
 
@@ -17,9 +16,9 @@ pub struct FilterAttribute<'a> {
 pub(super) enum Shape {
     Text,
     Number,
-    /// JSON, of strings, numbers, `true`, `false` and `null`.
+    /// A JSON array of strings, numbers, `true`, `false` and `null`.
     Array,
-    /// As if it were not there: SNS ignores it ("Filter policy constraints").
+    /// Treated as absent, because SNS ignores it ("Filter policy constraints").
     Ignored,
 }
 

@@ -13,36 +13,36 @@ const COMPARED_BYTES: usize = 32;
 /// The work of converting a byte to lower case, or of parsing it as an address.
 pub(super) const CONVERSION_COST: usize = 16;
 
-/// What a value must be.
+/// A condition on a value.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Condition {
-    /// The value itself; also `{"numeric": ["=", n]}`.
+    /// An exact match. Also represents `{"numeric": ["=", n]}`.
     Equals(Scalar),
     Prefix(Arc<str>),
     Suffix(Arc<str>),
-    /// In lower case, as [`folded`] makes it.
+    /// A case-insensitive match. The operand was lowercased by [`folded`].
     IgnoreCase(Arc<str>),
-    /// In lower case too. Only event patterns have this and the next one.
+    /// The operand is lowercase. Only event patterns support this and the next variant.
     PrefixIgnoringCase(Arc<str>),
     SuffixIgnoringCase(Arc<str>),
     Wildcard(Arc<Wildcard>),
     Cidr(Arc<Cidr>),
-    /// Numbers from the first to the second, both included, in the smallest unit.
+    /// An inclusive numeric range, in fixed-point units.
     Range(i64, i64),
-    /// There is a value.
+    /// The key has a value.
     Exists,
-    /// There is none.
+    /// The key has no value.
     Absent,
     AnythingBut(Arc<Excluded>),
 }
 
-/// What a value must not be. A key with several values passes if one of them is something else.
+/// The operand of `anything-but`. A key with several values matches if any of them is not excluded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Excluded {
     Values(Box<[Scalar]>),
     Prefixes(Box<[Box<str>]>),
     Suffixes(Box<[Box<str>]>),
-    /// In lower case, as [`folded`] makes it.
+    /// The operands were lowercased by [`folded`].
     IgnoringCase(Box<[Box<str>]>),
     Wildcards(Box<[Wildcard]>),
 }
@@ -131,7 +131,7 @@ impl Excluded {
     }
 }
 
-/// A text in lower case, to compare without regard to case.
+/// Lowercases text for a case-insensitive comparison.
 pub(super) fn folded(text: &str) -> String {
     text.chars().flat_map(char::to_lowercase).collect()
 }

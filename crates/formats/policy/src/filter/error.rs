@@ -1,24 +1,24 @@
-//! Why a filter policy is refused, in AWS's words.
+//! Filter policy errors, with AWS's messages.
 
 use levada_types::limits::{FILTER_KEYS_MAX, FILTER_POLICY_BYTES_MAX};
 use thiserror::Error;
 
-/// Why a filter policy is refused.
+/// The reason that a filter policy is invalid.
 ///
-/// Its text goes behind "Invalid parameter: " in the answer of SetSubscriptionAttributes and behind "Invalid parameter:
-/// Attributes Reason: " in that of Subscribe; both have the code InvalidParameter.
+/// The message follows "Invalid parameter: " in a SetSubscriptionAttributes error, and "Invalid parameter: Attributes
+/// Reason: " in a Subscribe error. Both have the code InvalidParameter.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FilterError {
-    /// It is not JSON.
+    /// The policy is not valid JSON.
     #[error("FilterPolicy: failed to parse JSON. {0}")]
     Json(String),
-    /// It breaks a rule of the language. The text says where.
+    /// The policy violates a rule of the language. The message includes the position.
     #[error("FilterPolicy: {0}")]
     Rule(String),
     /// More keys with conditions than are allowed.
     #[error("FilterPolicy: Filter policy can not have more than {FILTER_KEYS_MAX} keys")]
     TooManyKeys,
-    /// More combinations of values, or points of wildcards, than are allowed.
+    /// The policy exceeds the limit on value combinations or wildcard points.
     #[error("FilterPolicy: Filter policy is too complex")]
     TooComplex,
     /// More bytes than are allowed. The message is Levada's own, as AWS's was not found.
@@ -29,7 +29,7 @@ pub enum FilterError {
     Nested,
 }
 
-/// An unknown filter policy scope. Its text goes behind "Invalid parameter: " as that of [`FilterError`].
+/// An unknown filter policy scope. As with [`FilterError`], the message follows "Invalid parameter: ".
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "FilterPolicyScope: Invalid value [{0}]. Please use either MessageBody or MessageAttributes"

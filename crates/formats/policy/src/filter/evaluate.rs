@@ -9,18 +9,18 @@ use super::message::{ArrayTree, Found, Message, ROOT};
 use super::tree::{Key, Node, is_satisfied, multiplied};
 use crate::work::Budget;
 
-/// Which terms hold, a bit each.
+/// A set of satisfied terms, with one bit per term.
 type Mask = u64;
 
 const _: () = assert!(FILTER_TERMS_MAX <= Mask::BITS as usize);
 const _: () = assert!(PATTERN_KEYS_MAX <= Mask::BITS as usize);
 
-/// Sets of terms that are kept of one node, which bounds the time for an event.
+/// The maximum number of term sets per node, which bounds the evaluation time of an event.
 ///
-/// A filter policy has too few terms for more (4 of 8 can be chosen in 70 ways). An event pattern may have more, but
-/// there the sets beyond it decide nothing: if an array has an element that meets all the terms that lie in the array,
-/// that element's set includes all others. This is not so only where a name in the event has a point in it, so that
-/// some of those terms are met outside of the array.
+/// A filter policy has too few terms to exceed this (4 of 8 can be chosen in 70 ways). An event pattern may have more,
+/// but the extra sets do not affect the result: if one array element satisfies all terms within the array, its set
+/// includes all the others. The only exception is a field name with a dot, which can satisfy some of those terms
+/// outside the array.
 const MASKS_MAX: usize = 70;
 
 /// The work of looking up a key or a node.
@@ -106,8 +106,8 @@ fn accepts_absence(term: &Key, budget: &Budget) -> bool {
     budget.spend(term.conditions.len()) && term.conditions.contains(&Condition::Absent)
 }
 
-/// Combines the masks from the innermost nodes outwards: the terms that hold in an object hold together, of an array's
-/// elements only one is used.
+/// Combines the masks from the innermost nodes outward. All terms satisfied in an object combine, but only one element
+/// of each array can be used.
 fn together(
     mut holding: BTreeMap<u32, Masks>,
     full: Mask,
@@ -162,7 +162,7 @@ impl Masks {
         self.0.retain(|known| known & mask != *known);
         self.0.push(mask);
         if self.0.len() > MASKS_MAX {
-            // The greatest are kept.
+            // Retain the largest sets.
             self.0
                 .sort_unstable_by_key(|mask| std::cmp::Reverse(mask.count_ones()));
             self.0.truncate(MASKS_MAX);

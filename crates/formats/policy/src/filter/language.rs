@@ -1,6 +1,6 @@
 //! The two languages that this parser reads: SNS's filter policies, and EventBridge's event patterns.
 //!
-//! AWS has one library for both. Event patterns have a few operators more, and other bounds.
+//! AWS uses one library for both. Event patterns have a few more operators and different limits.
 
 use super::scalar::Numbers;
 
@@ -21,7 +21,8 @@ impl Language {
         }
     }
 
-    /// What may stand behind `anything-but`. SNS was recorded to refuse the others, which the library accepts.
+    /// The operators that are allowed inside `anything-but`. SNS was recorded to reject the others, which the library
+    /// accepts.
     pub(super) const fn excludable(self) -> &'static [&'static str] {
         match self {
             Self::Policies => &["prefix", "wildcard"],
@@ -29,7 +30,7 @@ impl Language {
         }
     }
 
-    /// Whether an operator behind `anything-but` may have an array of texts.
+    /// Whether an operator inside `anything-but` accepts an array of strings.
     pub(super) fn excludes_lists(self, operator: &str) -> bool {
         self == Self::Patterns || operator == "wildcard"
     }

@@ -1,9 +1,9 @@
 //! The values of a message by path: its attributes, or the leaves of its body or of an event.
 //!
-//! In a body a path is the names from the top with points between them, however they are nested: `{"a": {"b": 1}}` and
-//! `{"a.b": 1}` have the same one (recorded of AWS). The elements of an array have the path of the array. Where an
-//! array has objects, it is remembered which object a value is in ([`ArrayTree`]): an alternative must not combine
-//! values of two elements of one array.
+//! In a body, a path is the field names from the root joined by dots, so `{"a": {"b": 1}}` and `{"a.b": 1}` have the
+//! same path (recorded from AWS). Array elements have the path of their array. For arrays of objects, [`ArrayTree`]
+//! records which element contains each value, because an alternative must not combine values from two elements of one
+//! array.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -26,9 +26,9 @@ pub(crate) type Known<'k> = dyn Fn(&str) -> Option<Arc<str>> + 'k;
 /// A message's values by path.
 #[derive(Debug)]
 pub(crate) struct Message<'a> {
-    /// By path.
+    /// The values, sorted by path.
     entries: Vec<(Arc<str>, Vec<Found<'a>>)>,
-    /// No value is in an array of objects.
+    /// Whether no value is inside an array of objects.
     flat: bool,
     tree: ArrayTree,
     pub(super) budget: &'a Budget,
@@ -63,7 +63,7 @@ impl<'a> Message<'a> {
                 Shape::Number => put(Value::number(attribute.value, Numbers::OF_POLICIES)),
                 Shape::Array => match elements(attribute.value) {
                     Ok(values) => values.into_iter().for_each(put),
-                    // Publish refuses such an attribute. If a message has one all the same, its text is compared.
+                    // Publish rejects such an attribute. If a message has one anyway, compare it as text.
                     Err(_) => put(Value::Text(attribute.value.into())),
                 },
                 _ => put(Value::Text(attribute.value.into())),
@@ -82,7 +82,7 @@ impl<'a> Message<'a> {
         Self::of_json(body, Numbers::OF_POLICIES, known, budget)
     }
 
-    /// The same for the JSON text of an event.
+    /// Like [`Self::from_body`], for the JSON text of an event.
     pub(crate) fn of_event_text(
         event: &'a str,
         known: &Known<'_>,
@@ -113,7 +113,7 @@ impl<'a> Message<'a> {
         Some(walk.finish())
     }
 
-    /// The leaves of an event that a pattern has conditions on; `None` if the event is no object.
+    /// The leaves of an event that a pattern has conditions on, or `None` if the event is not an object.
     pub(crate) fn of_event(
         event: &'a Event,
         known: &Known<'_>,
@@ -226,7 +226,7 @@ impl ArrayTree {
         node
     }
 
-    /// A node's parent, and whether the node is an array: of its elements an alternative may use only one.
+    /// A node's parent, and whether the node is an array. An alternative may use only one element of an array.
     pub(super) fn parent(&self, node: u32) -> (u32, bool) {
         self.nodes
             .get(node as usize)
@@ -241,7 +241,7 @@ struct Frame {
     path_len: usize,
     /// Its node in the tree.
     node: u32,
-    /// Of an array: the node that it is in, which single values in the array belong to.
+    /// For an array: the enclosing node, to which its scalar elements belong.
     owner: u32,
 }
 
@@ -285,7 +285,7 @@ impl<'w, 'a> Walk<'w, 'a> {
         }
     }
 
-    /// Takes a whole value. Its depth was bounded when it was parsed.
+    /// Visits a parsed value recursively. The parser has limited its depth.
     fn take_event(&mut self, event: &'a Event) {
         match event {
             Event::Object(fields) => {
@@ -351,7 +351,7 @@ impl<'w, 'a> Walk<'w, 'a> {
         }
     }
 
-    /// Adds the value here, if a policy has a condition on the path.
+    /// Adds a value at the current path, if a policy has a condition on that path.
     fn put(&mut self, value: impl FnOnce() -> Option<Value<'a>>) {
         if self.budget.spend(VALUE_COST + self.path.len())
             && let Some(path) = (self.known)(&self.path)
@@ -362,7 +362,7 @@ impl<'w, 'a> Walk<'w, 'a> {
         }
     }
 
-    /// The node of an object or array that begins: a new one if it is an element of an array.
+    /// Returns the node for an object or array that starts here. An array element gets a new node.
     fn begin(&mut self) -> u32 {
         match self.frames.last() {
             Some(frame) if frame.array => {

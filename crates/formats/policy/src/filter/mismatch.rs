@@ -103,7 +103,7 @@ mod tests {
     use crate::work::Budget;
 
     #[test]
-    fn a_pattern_names_the_field_without_its_value() {
+    fn pattern_mismatch_names_the_field_but_not_its_value() {
         for (pattern, event, expected) in [
             (r#"{"a":["x"]}"#, r#"{"a":"x"}"#, None),
             (
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_suggests_the_other_scope_only_if_that_has_the_field() {
+    fn mismatch_suggests_other_scope_only_if_it_has_the_field() {
         let policy = FilterPolicy::parse(r#"{"a":["x"]}"#, FilterScope::MessageAttributes).unwrap();
         let reason = |body| {
             policy

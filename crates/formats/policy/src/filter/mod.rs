@@ -1,11 +1,11 @@
 //! SNS filter policies: which subscription of a topic gets which message.
 //!
-//! [`FilterPolicy::parse`] takes what Subscribe and SetSubscriptionAttributes are given, and its errors are worded as
-//! AWS's. A policy decides on one message; a [`FilterIndex`] has the policies of all subscriptions, and finds those
-//! that match without evaluating each. docs/services/sns/filters.md is the page for users, and its tables are run as tests.
+//! [`FilterPolicy::parse`] parses the policy from Subscribe or SetSubscriptionAttributes, with AWS's error messages. A
+//! policy evaluates one message. A [`FilterIndex`] holds the policies of all subscriptions, and finds the matching ones
+//! without evaluating each. The user documentation is docs/services/sns/filters.md, whose tables run as tests.
 //!
-//! Sources: "Amazon SNS subscription filter policies" and its pages in the developer guide; answers of AWS that others
-//! recorded, where the guide is silent; both are named where they are used.
+//! Sources: "Amazon SNS subscription filter policies" and its subpages in the developer guide and, where the guide is
+//! silent, AWS responses that others recorded. Comments name the source where it is used.
 
 mod attribute;
 mod condition;
@@ -34,18 +34,18 @@ use tree::{Node, each_key};
 
 use crate::work::Budget;
 
-/// What of a message a policy looks at.
+/// The section of a message that a policy applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum FilterScope {
-    /// Its attributes, which is the default.
+    /// The message attributes. This is the default.
     #[default]
     MessageAttributes,
-    /// Its body, which is JSON then.
+    /// The message body, which must be JSON.
     MessageBody,
 }
 
 impl FilterScope {
-    /// As the attribute `FilterPolicyScope` has it.
+    /// The value of the `FilterPolicyScope` attribute.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::MessageAttributes => "MessageAttributes",
@@ -66,16 +66,16 @@ impl FromStr for FilterScope {
     }
 }
 
-/// A filter policy that AWS would take.
+/// A validated filter policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FilterPolicy {
     scope: FilterScope,
-    /// All must match.
+    /// The nodes, all of which must match.
     nodes: Arc<[Node]>,
 }
 
 impl FilterPolicy {
-    /// Parses a policy. An empty text and `{}` let everything pass, which is how a policy is removed.
+    /// Parses a policy. An empty string and `{}` match every message, which is how a policy is removed.
     ///
     /// # Errors
     /// AWS's message, without "Invalid parameter: " before it.
@@ -91,12 +91,12 @@ impl FilterPolicy {
         }
     }
 
-    /// What it looks at.
+    /// The policy's scope.
     pub fn scope(&self) -> FilterScope {
         self.scope
     }
 
-    /// Whether it lets everything pass.
+    /// Whether the policy matches every message.
     pub fn is_unfiltered(&self) -> bool {
         self.nodes.is_empty()
     }

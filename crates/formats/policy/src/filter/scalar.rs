@@ -1,7 +1,7 @@
 //! The values that policies and messages have: texts, numbers, `true`, `false`, `null`.
 //!
-//! A number is kept with as many digits after the point as AWS documents for the language; further digits are cut off.
-//! One that is out of the language's range is kept as text, and equals only a number that is written the same.
+//! Numbers are stored in fixed point, truncated to the decimal places that AWS documents for the language. An
+//! out-of-range number is stored as text, and equals only a number with the same spelling.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use levada_types::limits::{
     FILTER_NUMBER_DECIMALS, FILTER_NUMBER_MAX, PATTERN_NUMBER_DECIMALS, PATTERN_NUMBER_MAX,
 };
 
-/// Digits before the point of the greatest number.
+/// The integer digits of the largest number.
 const WHOLE_DIGITS_MAX: i64 = 10;
 
-/// How a language has its numbers.
+/// The precision and range of numbers in a language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Numbers {
     max: i64,
@@ -21,18 +21,18 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// Those of filter policies.
+    /// The format for filter policies.
     pub(crate) const OF_POLICIES: Self = Self {
         max: FILTER_NUMBER_MAX,
         decimals: FILTER_NUMBER_DECIMALS,
     };
-    /// Those of event patterns.
+    /// The format for event patterns.
     pub(crate) const OF_PATTERNS: Self = Self {
         max: PATTERN_NUMBER_MAX,
         decimals: PATTERN_NUMBER_DECIMALS,
     };
 
-    /// The greatest number, in the smallest unit.
+    /// The largest number, in fixed-point units.
     pub(super) const fn units_max(self) -> i64 {
         self.max * 10_i64.pow(self.decimals as u32)
     }
@@ -90,7 +90,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Its text, if it is one.
+    /// The string, if the value is one.
     pub(super) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
@@ -99,7 +99,7 @@ impl<'a> Value<'a> {
     }
 }
 
-/// A number in the smallest unit, if the text is one and it is in range. Costs the length of the text.
+/// Parses a number into fixed-point units. Returns `None` if it is invalid or out of range. Takes linear time.
 pub(super) fn units(text: &str, numbers: Numbers) -> Option<i64> {
     let (negative, rest) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_kept_to_five_digits() {
+    fn filter_numbers_are_truncated_to_five_decimals() {
         let cases = [
             ("0", Some(0)),
             ("-0.0", Some(0)),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn event_patterns_have_longer_numbers() {
+    fn event_pattern_numbers_have_greater_range_and_precision() {
         let cases = [
             ("0.0000019", Some(1)),
             ("-1700000000.123456", Some(-1_700_000_000_123_456)),

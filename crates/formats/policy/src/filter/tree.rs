@@ -19,7 +19,7 @@ pub(crate) enum Node {
 pub(crate) struct Key {
     /// The names from the top, separated by periods.
     pub(crate) path: Arc<str>,
-    /// 1 at the top.
+    /// The nesting level, which is 1 at the top.
     pub(super) level: u32,
     pub(super) conditions: Arc<[Condition]>,
 }
@@ -83,7 +83,7 @@ impl Expansion {
     }
 }
 
-/// Multiplies `$or` out into at most `most` alternatives, each a list of keys that must all match.
+/// Expands `$or` into at most `max` alternatives, each a list of keys that must all match.
 pub(super) fn multiplied(nodes: &[Node], most: usize) -> Result<Vec<Vec<&Key>>, FilterError> {
     let mut all = vec![Vec::new()];
     for node in nodes {

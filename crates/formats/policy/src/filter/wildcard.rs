@@ -1,7 +1,7 @@
 //! Patterns in which `*` stands for any characters or none.
 //!
-//! `\*` and `\\` are the characters themselves. Source: "Wildcard matching" of the string page of the guide, and of
-//! EventBridge's, whose language it is.
+//! `\*` and `\\` are literal characters. Source: "Wildcard matching" in the SNS and EventBridge guides. The syntax
+//! comes from EventBridge.
 
 /// The work of starting the search for a piece.
 const PIECE_COST: usize = 16;
@@ -9,7 +9,7 @@ const PIECE_COST: usize = 16;
 /// A pattern, cut at its wildcards.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Wildcard {
-    /// At least one; there is a wildcard between each two.
+    /// The literal text between wildcards. There is at least one piece.
     pieces: Box<[Box<str>]>,
 }
 
@@ -70,7 +70,7 @@ impl Wildcard {
         else {
             return false;
         };
-        // Taking each piece where it is found first leaves the most text for those behind it.
+        // Matching each piece at its first occurrence leaves the most text for the later pieces.
         for piece in middle {
             let Some(index) = rest.find(&**piece) else {
                 return false;
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_is_any_text() {
+    fn star_matches_any_substring() {
         let cases = [
             ("*ball", "football", true),
             ("*ball", "ball", true),
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pattern() {
+    fn invalid_wildcard_patterns_are_rejected() {
         let told = |pattern| Wildcard::parse(pattern).err();
         assert_eq!(
             told("a**"),

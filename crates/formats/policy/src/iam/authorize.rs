@@ -1,4 +1,4 @@
-//! One decision out of every policy that has a say: the caller's, its boundary, its session's, and the resource's.
+//! Combines identity policies, the permissions boundary, session policies and the resource policy into one decision.
 //!
 //! Source: the IAM user guide, "Policy evaluation logic" and "Cross-account policy evaluation logic".
 
@@ -7,47 +7,47 @@ use std::sync::Arc;
 
 use super::{Caller, EVALUATION_COST_MAX, Outcome, Policy, Request, Statement};
 
-/// The policies that have a say in a request.
+/// The policies that apply to a request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Policies<'a> {
     /// The caller is the root user of its account: it needs no policy of its own.
     pub is_root: bool,
     /// The resource belongs to another account than the caller's.
     pub is_foreign: bool,
-    /// The caller's: a user's with its groups', or a role's.
+    /// The identity policies of the user and its groups, or of the role.
     pub identity: &'a [Arc<Policy>],
-    /// What the caller may do at most.
+    /// The caller's permissions boundary.
     pub boundary: Option<&'a Policy>,
-    /// What the caller's session may do at most.
+    /// The session policies.
     pub session: Option<&'a [Arc<Policy>]>,
     /// The policy that is attached to the resource.
     pub resource: Option<&'a Policy>,
 }
 
-/// A kind of policy that refuses a request.
+/// The type of policy that denied a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolicyKind {
-    /// Of a user, a group or a role.
+    /// An identity-based policy.
     Identity,
-    /// Of what is asked for.
+    /// A resource-based policy.
     Resource,
-    /// Of a user or a role: what it may do at most.
+    /// A permissions boundary.
     Boundary,
-    /// Of a session.
+    /// A session policy.
     Session,
 }
 
-/// Why a request is refused.
+/// The reason that a request is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// By which policy.
+    /// The type of policy responsible.
     pub kind: PolicyKind,
-    /// It says so, instead of saying nothing.
+    /// Whether this is an explicit deny rather than an implicit one.
     pub is_explicit: bool,
 }
 
 impl Refusal {
-    /// Nothing opens it to the caller: what it is asked of belongs to another account, or is not there.
+    /// No resource policy grants access: the resource belongs to another account, or does not exist.
     pub const NOT_OPENED: Self = Self::not_allowed(PolicyKind::Resource);
 
     const fn denied(kind: PolicyKind) -> Self {
@@ -64,7 +64,7 @@ impl Refusal {
         }
     }
 
-    /// How AWS ends the message to who is refused. `action` as the service writes it.
+    /// The ending of AWS's access denied message. `action` must be spelled as the service spells it.
     pub fn words(self, action: &str) -> String {
         let kind = match self.kind {
             PolicyKind::Identity => "identity-based policy",
@@ -92,10 +92,10 @@ impl fmt::Display for Refusal {
 }
 
 impl Policies<'_> {
-    /// Whether the request may be made.
+    /// Checks whether the policies allow the request.
     ///
     /// # Errors
-    /// The policy that keeps the caller from it; of several, the first in AWS's order.
+    /// Returns the first denial in AWS's evaluation order.
     pub fn authorize(&self, request: &Request<'_>) -> Result<(), Refusal> {
         let of = |policies: &[Arc<Policy>]| together(policies, request);
         let identity = of(self.identity);
@@ -138,14 +138,14 @@ impl Policies<'_> {
     }
 }
 
-/// Whom a resource policy allows a request, from the weakest grant to the strongest.
+/// The principal that a resource policy grants a request to, from the weakest grant to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Grantee {
     /// The caller's account: the caller's own policies decide.
     Account,
     /// The role or user behind a session: the boundary and session policies still apply.
     SessionIssuer,
-    /// The caller's own ARN, or everybody: only an explicit Deny stops the request.
+    /// The caller's own ARN, or all principals: only an explicit Deny stops the request.
     Caller,
 }
 
@@ -185,7 +185,7 @@ fn statement_grantee(statement: &Statement, caller: Caller<'_>) -> Grantee {
     }
 }
 
-/// What several policies say together.
+/// The combined outcome of several policies.
 fn together(policies: &[Arc<Policy>], request: &Request<'_>) -> Outcome {
     let costs = policies.iter().map(|policy| policy.cost(request));
     if policies.len() > 1 && costs.fold(0, usize::saturating_add) > EVALUATION_COST_MAX {

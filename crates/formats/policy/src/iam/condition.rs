@@ -12,17 +12,17 @@ use crate::json::Json;
 /// A condition on one key.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Condition {
-    /// As it is written.
+    /// The operator as written in the policy.
     operator: String,
-    /// As it is written.
+    /// The key as written in the policy.
     written_key: String,
-    /// The same in lower case.
+    /// The key in lower case.
     key: String,
     set_operator: SetOperator,
     if_exists: bool,
     /// Whether the operator has `Not`.
     negated: bool,
-    /// What values are compared with: one of these must match, or with `Not` none.
+    /// The values to compare with. One must match or, with `Not`, none.
     wanted: Wanted,
 }
 
@@ -94,14 +94,14 @@ impl Operator {
     /// Case does not matter in the names.
     fn named(name: &str) -> Option<Self> {
         let (kind, negated) = match name.to_ascii_lowercase().as_str() {
-            // Binary values are compared in base64, in which each has one form.
+            // Binary values are compared in base64, which has one encoding per value.
             "stringequals" | "binaryequals" => (Kind::Equals, false),
             "stringnotequals" => (Kind::Equals, true),
             "stringequalsignorecase" => (Kind::IgnoringCase, false),
             "stringnotequalsignorecase" => (Kind::IgnoringCase, true),
             "stringlike" => (Kind::Like, false),
             "stringnotlike" => (Kind::Like, true),
-            // These two do the same, as documented.
+            // AWS documents these two operators as equivalent.
             "arnequals" | "arnlike" => (Kind::Arn, false),
             "arnnotequals" | "arnnotlike" => (Kind::Arn, true),
             "numericequals" => (Kind::Number(Order::Equal), false),
@@ -214,9 +214,10 @@ impl Condition {
         std::iter::once(self.written_key.as_str()).chain(variables)
     }
 
-    /// Whether the condition holds for a request. `denies` tells what its statement does. A condition with `Not` and an
-    /// unknown variable holds only if the statement denies, and so does one on a key that is [unsupported](is_unsupported). One
-    /// with an empty list of values never holds if the statement allows: an empty list must not open anything.
+    /// Whether the condition holds for a request. `denies` is the statement's effect. A negated condition with an
+    /// unknown variable holds only in a Deny statement, and so does one on an [unsupported](is_unsupported) key. A
+    /// condition with an empty value list never holds in an Allow statement, because an empty list must not grant
+    /// access.
     pub(super) fn holds(&self, action: &str, context: &Context, denies: bool) -> bool {
         if self.wanted == Wanted::Nothing && !denies {
             return false;

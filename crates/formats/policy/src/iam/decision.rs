@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A policy's answer to a request.
+/// The outcome of evaluating a policy on a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
     /// A statement allows it and none denies it.
@@ -13,21 +13,21 @@ pub enum Outcome {
     NoMatch,
 }
 
-/// A policy's answer to a request, with what it made of each statement.
+/// A policy's outcome for a request, with the result of each statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// The answer.
+    /// The outcome.
     pub outcome: Outcome,
     /// Each statement, in the policy's order.
     pub considered: Vec<Considered>,
 }
 
-/// A statement that was looked at.
+/// The result of evaluating one statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Considered {
-    /// Its `Sid`.
+    /// The statement's `Sid`.
     pub sid: Option<String>,
-    /// Whether it denies.
+    /// Whether the statement's effect is Deny.
     pub denies: bool,
     /// Why it does not apply, if it doesn't.
     pub mismatch: Option<Mismatch>,
@@ -36,17 +36,17 @@ pub struct Considered {
 /// Why a statement does not apply: the first of its elements that doesn't fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mismatch {
-    /// It is for other principals.
+    /// The principal does not match.
     Principal,
-    /// It is for other actions.
+    /// The action does not match.
     Action,
-    /// It is for other resources.
+    /// The resource does not match.
     Resource,
     /// A condition does not hold.
     Condition {
-        /// As it is written in the policy.
+        /// The operator as written in the policy.
         operator: String,
-        /// In lower case.
+        /// The condition key in lower case.
         key: String,
     },
 }

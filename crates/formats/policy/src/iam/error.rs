@@ -1,19 +1,19 @@
-//! Why a policy is refused.
+//! Policy parsing errors.
 
 use thiserror::Error;
 
-/// Why a policy is refused.
+/// The reason that a policy is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PolicyError {
-    /// It is not JSON, or does not have the structure of a policy.
+    /// The text is not JSON, or does not have the structure of a policy.
     #[error("malformed policy document: {0}")]
     Document(String),
     /// A statement breaks a rule of the language.
     #[error("statement {number} of the policy: {reason}")]
     Statement {
-        /// Which, counted from 1.
+        /// The statement's number, starting at 1.
         number: usize,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
     /// The statement with this number, counted from 1, has no action.
@@ -25,7 +25,7 @@ pub enum PolicyError {
     /// The statement with this number in an identity-based policy has a principal.
     #[error("statement {0} of the policy: an identity-based policy must not specify a principal")]
     UnexpectedPrincipal(usize),
-    /// More bytes than any service takes.
+    /// The policy exceeds the largest size that any service accepts.
     #[error("the policy is larger than {0} bytes")]
     TooLarge(usize),
 }

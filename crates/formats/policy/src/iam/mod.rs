@@ -1,12 +1,11 @@
-//! Access policies of queues and topics: who may do what.
+//! Parses and evaluates IAM access policies.
 //!
-//! [`Policy::parse`] takes the document that `Policy` of a queue or a topic holds; [`Policy::evaluate`] says of one
-//! request whether the policy allows it, denies it or says nothing to it, and why. The caller knows who asks and fills
-//! in what is known of the request; nothing here looks anything up.
+//! [`Policy::parse`] parses a policy document. [`Policy::evaluate`] returns whether the policy allows a request, denies
+//! it or does not apply, and why. The caller supplies the principal and the request context; this module looks nothing
+//! up.
 //!
 //! Sources: the IAM user guide, "IAM JSON policy elements reference" and its pages on conditions, variables and
-//! evaluation. What the language has for identities, sessions and organizations is not here: such policies there are
-//! none.
+//! evaluation. Organization policies are not supported.
 
 mod authorize;
 mod condition;
@@ -36,7 +35,7 @@ pub use request::{Caller, Context, RESOURCE_ALIAS, Request};
 /// Each character of a pattern is parsed into its own element.
 const MEMORY_PER_TEXT_BYTE: usize = 64;
 
-/// A policy that is attached to a queue or a topic.
+/// A parsed access policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
     id: Option<String>,
@@ -48,16 +47,16 @@ pub struct Policy {
 struct Statement {
     sid: Option<String>,
     denies: bool,
-    /// `None`: the statement names no principal. It then allows nobody anything, or denies everybody.
+    /// `None` if the statement names no principal. An Allow then applies to no caller, and a Deny to all callers.
     principals: Option<Listed<Principals>>,
     actions: Listed<Vec<Pattern>>,
     /// `None`: the statement is for whatever the policy is attached to.
     resources: Option<Listed<Vec<Pattern>>>,
-    /// All must hold.
+    /// The conditions, all of which must hold.
     conditions: Vec<Condition>,
 }
 
-/// The entries of an element: those that the statement is for, or as in `NotAction` those that it is not for.
+/// The entries of an element, which are either included or, as in `NotAction`, excluded.
 #[derive(Clone, Debug, PartialEq)]
 enum Listed<T> {
     These(T),
@@ -74,19 +73,19 @@ impl<T> Listed<T> {
 }
 
 impl Policy {
-    /// Reads a policy.
+    /// Parses a resource policy.
     ///
     /// # Errors
-    /// What is wrong, and in which statement. AWS's services have their own words for that, which are the caller's to
-    /// choose.
+    /// The error describes the problem and its statement. Callers convert it to their service's own message.
     pub fn parse(text: &str) -> Result<Self, PolicyError> {
         parse::parse(text)
     }
 
-    /// Reads a policy of a user, a group, a role or a session: it names no principal, as it is for whoever bears it.
+    /// Parses the policy of a user, group, role or session. It names no principal, because it applies to the identity
+    /// that it is attached to.
     ///
     /// # Errors
-    /// As [`Self::parse`]; and if it names a principal, or no resource.
+    /// The same as for [`Self::parse`]. Also fails if a statement has a principal or lacks a resource.
     pub fn parse_identity(text: &str) -> Result<Self, PolicyError> {
         let mut policy = Self::parse(text)?;
         for (number, statement) in (1..).zip(&mut policy.statements) {
@@ -96,13 +95,13 @@ impl Policy {
             if statement.resources.is_none() {
                 return Err(PolicyError::MissingResource(number));
             }
-            // All but nobody.
+            // Matches every principal.
             statement.principals = Some(Listed::AllBut(Principals::default()));
         }
         Ok(policy)
     }
 
-    /// A policy that denies everything to everybody.
+    /// A policy that denies all actions to all principals.
     pub fn deny_everything() -> Self {
         let nothing = || Listed::AllBut(Vec::new());
         Self {
@@ -119,7 +118,7 @@ impl Policy {
         }
     }
 
-    /// Whether what it says depends on nothing but who asks, the action and the resource.
+    /// Whether decisions depend only on the principal, the action and the resource.
     pub fn is_unconditional(&self) -> bool {
         let is_plain = |listed: &Listed<Vec<Pattern>>| match listed {
             Listed::These(patterns) | Listed::AllBut(patterns) => {
@@ -145,7 +144,7 @@ impl Policy {
             .any(|statement| statement.resources.is_some())
     }
 
-    /// Its `Id`.
+    /// The policy's `Id`.
     pub fn id(&self) -> Option<&str> {
         self.id.as_deref()
     }
@@ -197,7 +196,7 @@ impl Policy {
         self.text_bytes * MEMORY_PER_TEXT_BYTE
     }
 
-    /// How many statements it has.
+    /// The number of statements.
     pub fn statement_count(&self) -> usize {
         self.statements.len()
     }

@@ -2,7 +2,7 @@
 
 use levada_types::calendar::{days_to, utc};
 
-/// A date, or a date and time, in milliseconds since 1970.
+/// Parses a date, or a date and time, into milliseconds since 1970.
 pub(super) fn moment_ms(text: &str) -> Option<i64> {
     if let Ok(secs) = text.parse::<i64>() {
         // Four digits are a year, as ISO 8601 has it.
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments() {
+    fn dates_and_times_are_parsed_and_formatted() {
         let cases = [
             ("1970-01-01T00:00:00Z", Some(0)),
             ("1970-01-01", Some(0)),

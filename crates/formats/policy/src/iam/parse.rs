@@ -1,6 +1,5 @@
-//! Parses a policy's text into statements. What is not understood is refused: a policy must not do less than it seems
-//! to. AWS's services accept a statement without a principal and a condition without values. They are accepted here
-//! too, and allow nothing.
+//! Parses a policy into statements. Unknown elements are rejected, so that a policy never enforces less than it appears
+//! to. As on AWS, a statement without a principal and a condition without values are accepted; they allow nothing.
 
 use levada_types::limits::{IAM_POLICY_BYTES_MAX, IAM_POLICY_DEPTH_MAX};
 
@@ -88,7 +87,7 @@ fn statement(number: usize, json: &Json, variables: bool) -> Result<Statement, P
 
 impl Parts {
     fn take(&mut self, name: &str, value: &Json, variables: bool) -> Result<(), String> {
-        // Actions have wildcards only, resources variables too.
+        // Actions support only wildcards. Resources also support variables.
         let actions = Syntax {
             wildcards: true,
             variables: false,
@@ -152,8 +151,8 @@ impl Parts {
     }
 }
 
-/// Sets what an element gives (such as `Action`). Its opposite (`NotAction`) gives the same part, so only one of them
-/// may be there.
+/// Sets an element such as `Action`. It shares a slot with its negation (`NotAction`), so only one of them may be
+/// present.
 fn once<T>(part: &mut Option<T>, name: &str, value: T) -> Result<(), String> {
     if part.is_some() {
         return Err(format!(

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 
 use super::request::Context;
 
-/// A text to compare with.
+/// A pattern with optional wildcards and variables.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Pattern {
     pieces: Vec<Piece>,
@@ -19,7 +19,7 @@ pub(super) struct Pattern {
 enum Piece {
     Token(Token),
     Variable {
-        /// In lower case.
+        /// The variable's key in lower case.
         key: String,
         default: Option<String>,
     },
@@ -70,7 +70,7 @@ impl Pattern {
         Ok(Self { pieces })
     }
 
-    /// With the variables filled in; `None` if the request lacks one.
+    /// Substitutes the variables. Returns `None` if the request lacks one.
     fn filled(&self, context: &Context) -> Option<Vec<Token>> {
         let mut tokens = Vec::with_capacity(self.pieces.len());
         for piece in &self.pieces {
@@ -191,8 +191,8 @@ fn parts_match(patterns: &[&[Token]], parts: &[&str]) -> bool {
             .all(|(pattern, part)| glob(pattern, part, |this, that| this == that))
 }
 
-/// Keeps every position in the pattern that can be reached at a character of the text. It costs the length of one times
-/// that of the other.
+/// Tracks every pattern position that is reachable at each character of the text. The cost is the product of the two
+/// lengths.
 fn resource_matches(tokens: &[Token], text: &str) -> bool {
     let mut reached = vec![false; tokens.len() + 1];
     reached[0] = true;
@@ -260,12 +260,12 @@ fn piece(variable: &str, text: &str) -> Result<Piece, String> {
     Ok(Piece::Variable { key, default })
 }
 
-/// Whether a pattern matches the whole text. Goes back to the last `*` only, so it costs at most the length of one
-/// times that of the other.
+/// Whether a pattern matches the whole text. It backtracks only to the last `*`, so the cost is at most the product of
+/// the two lengths.
 fn glob(pattern: &[Token], text: &str, same: impl Fn(char, char) -> bool) -> bool {
     let mut tokens = pattern;
     let mut rest = text.chars();
-    // The tokens behind the last star, and the text from where it may take one more.
+    // The tokens after the last star, and the text position from which that star can consume one more character.
     let mut star: Option<(&[Token], std::str::Chars<'_>)> = None;
     loop {
         let after = rest.as_str().chars().next();
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn wildcards() {
+    fn star_and_question_mark_match_as_wildcards() {
         let cases = [
             ("", "", true),
             ("*", "", true),
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn variables() {
+    fn variables_are_substituted_from_context() {
         let mut context = Context::new();
         context.insert("aws:UserName", "ann*");
         context.insert("many", "1");
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arn_may_be_written_with_the_partition_aws() {
+    fn aws_partition_in_pattern_matches_other_partitions() {
         let arn = "arn:aws-cn:sns:cn-north-1:123456789012:orders";
         for (text, wanted) in [
             ("arn:aws-cn:sns:cn-north-1:123456789012:orders", true),
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn arns_are_compared_part_by_part() {
+    fn arns_are_matched_field_by_field() {
         let arn = "arn:aws:sqs:eu-west-1:123456789012:orders";
         let cases = [
             ("arn:aws:sqs:eu-west-1:123456789012:orders", true, true),

@@ -1,6 +1,6 @@
-//! Where the statements of a policy stand in its text, for who is told which of them decided.
+//! Locates statements in a policy's text, so that the policy simulator can report which ones matched.
 
-/// Between two characters of a text; both numbers begin at 1.
+/// A position between two characters. Lines and columns start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
     /// The line.
@@ -9,8 +9,8 @@ pub struct Place {
     pub column: u32,
 }
 
-/// Beginning and end of each statement of a document that was parsed before. As AWS counts it, a statement begins right behind the
-/// bracket, comma or colon before it.
+/// The start and end of each statement in a valid policy. As on AWS, a statement starts directly after the preceding
+/// bracket, comma or colon.
 pub fn statement_places(document: &str) -> Vec<(Place, Place)> {
     let mut places = Vec::new();
     let mut place = Place { line: 1, column: 1 };
@@ -31,7 +31,7 @@ pub fn statement_places(document: &str) -> Vec<(Place, Place)> {
         match character {
             '"' => is_text = true,
             '{' | '[' => {
-                // Statements are the only objects of a policy: one below it, or those of a list.
+                // A statement is an object directly inside the policy object, or inside a list there.
                 if character == '{' && matches!(opened[..], ['{'] | ['{', '[']) {
                     begun = Some((behind_last, opened.len()));
                 }
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_are_found_where_they_are() {
+    fn statement_positions_match_the_source_text() {
         let one = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "a:}{", "Resource": "\"}"}]}"#;
         assert_eq!(of(one), [[1, 41, 1, 97]]);
         let lines = "{\n    \"Version\": \"2012-10-17\",\n    \"Statement\": [\n        {\n            \"Condition\": {\"Bool\": {}}\n        },{}\n    ]\n}";

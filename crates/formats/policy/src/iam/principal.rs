@@ -1,4 +1,4 @@
-//! Who a statement is for. Source: "AWS JSON policy elements: Principal".
+//! The principals that a statement applies to. Source: "AWS JSON policy elements: Principal".
 
 use super::request::Caller;
 use crate::json::Json;

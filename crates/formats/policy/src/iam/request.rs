@@ -6,20 +6,20 @@ use std::sync::Arc;
 use super::keys::ConditionKey;
 use super::moment;
 
-/// A request, as far as policies look at it.
+/// The properties of a request that policies evaluate.
 #[derive(Clone, Debug)]
 pub struct Request<'a> {
-    /// Who asks.
+    /// The principal that sent the request.
     pub caller: Caller<'a>,
-    /// As `sqs:SendMessage`; case does not matter.
+    /// The action, such as `sqs:SendMessage`. It is case-insensitive.
     pub action: &'a str,
     /// The ARN of the resource.
     pub resource: &'a str,
-    /// What conditions can look at.
+    /// The values of condition keys.
     pub context: &'a Context,
 }
 
-/// Who asks.
+/// The principal of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller<'a> {
     /// A caller without credentials.
@@ -28,8 +28,7 @@ pub enum Caller<'a> {
     Aws {
         /// The twelve digits of the account.
         account: &'a str,
-        /// The ARNs, or other names, that it goes by: of a user one; of a role's session that of the session, then that
-        /// of the role.
+        /// The principal's ARNs or other names. A user has one; a role session has its own, followed by the role's.
         names: &'a [&'a str],
     },
     /// A service, as `sns.amazonaws.com`.
@@ -38,7 +37,7 @@ pub enum Caller<'a> {
     Federated(&'a str),
 }
 
-/// What is known of a request, by condition key: `aws:SourceArn` and its like. Case does not matter in keys.
+/// The values of a request's condition keys, such as `aws:SourceArn`. Keys are case-insensitive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Context {
     values: BTreeMap<String, Vec<String>>,
@@ -60,7 +59,7 @@ impl Context {
         Self::default()
     }
 
-    /// What is known of a service that deals with an account's resource for a source of somebody's.
+    /// The context of a service principal that accesses an account's resource on behalf of a source resource.
     pub fn of_service(
         service: &str,
         (owner, region): (&str, &str),
@@ -111,7 +110,7 @@ impl Context {
         values.push(value.into());
     }
 
-    /// Gives a key these values, whatever it had.
+    /// Replaces the values of a key.
     pub fn set(&mut self, key: &str, values: Vec<String>) {
         self.values.insert(key.to_lowercase(), values);
     }
@@ -138,7 +137,7 @@ impl Context {
         self.values.get(key).map(Vec::as_slice)
     }
 
-    /// The value of a key, if it has one and no more.
+    /// The value of a key that has exactly one.
     pub(super) fn single(&self, key: &str) -> Option<&str> {
         match self.get(key) {
             Some([value]) => Some(value),

@@ -1,4 +1,4 @@
-//! Why an event pattern is refused.
+//! Event pattern errors.
 
 use levada_types::limits::{
     PATTERN_ALTERNATIVES_MAX, PATTERN_CHARS_MAX, PATTERN_KEYS_MAX, PATTERN_PATHS_BYTES_MAX,
@@ -7,15 +7,15 @@ use thiserror::Error;
 
 use crate::filter::FilterError;
 
-/// Why an event pattern is refused.
+/// The reason that an event pattern is invalid.
 ///
-/// Lambda tells its callers no more than "Invalid filter pattern definition."; these words are for logs and people.
+/// Lambda returns only "Invalid filter pattern definition." to callers. These messages are for logs and diagnostics.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PatternError {
-    /// It is not JSON. The text says where.
+    /// The pattern is not valid JSON. The message includes the position.
     #[error("{0}")]
     Json(String),
-    /// It breaks a rule of the language. The text says which and where.
+    /// The pattern violates a rule of the language. The message names the rule and the position.
     #[error("{0}")]
     Rule(String),
     /// More characters than are allowed.

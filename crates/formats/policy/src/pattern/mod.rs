@@ -1,9 +1,9 @@
 //! EventBridge's event patterns, by which an event source mapping of Lambda chooses records (`FilterCriteria`).
 //!
-//! The language is that of SNS's filter policies with a few operators more, so [`crate::filter`] has the parser and the
-//! evaluation of both. What is different here: the bounds, the range of numbers, and that an event is parsed already.
-//! Sources: "Comparison operators for use in event patterns" of EventBridge's guide, and AWS's rules library
-//! (aws/event-ruler), whose words the errors have.
+//! The language extends SNS's filter policies with a few operators, so [`crate::filter`] parses and evaluates both.
+//! Patterns have different limits and a different number range, and events are already parsed. Sources: "Comparison
+//! operators for use in event patterns" in EventBridge's guide, and AWS's rules library (aws/event-ruler), which the
+//! error messages follow.
 
 mod error;
 
@@ -26,9 +26,9 @@ pub struct Pattern(Arc<Parsed>);
 
 #[derive(Debug, PartialEq)]
 struct Parsed {
-    /// All must match.
+    /// The nodes, all of which must match.
     nodes: Arc<[Node]>,
-    /// What they look at, in order, each once.
+    /// The sorted, distinct paths that the nodes refer to.
     paths: Box<[Arc<str>]>,
 }
 
@@ -56,7 +56,7 @@ impl Pattern {
     /// Parses a pattern: a JSON object with at least one condition.
     ///
     /// # Errors
-    /// What is wrong, and where.
+    /// The pattern is invalid or exceeds a limit.
     pub fn parse(text: &str) -> Result<Self, PatternError> {
         let pattern = Self::from_stored(text)?;
         if pattern.0.paths.iter().map(|path| path.len()).sum::<usize>() > PATTERN_PATHS_BYTES_MAX {
@@ -68,7 +68,7 @@ impl Pattern {
     /// Like [`Self::parse`], without the limit on paths, which older versions lack.
     ///
     /// # Errors
-    /// What is wrong, and where.
+    /// The pattern is invalid or exceeds a limit.
     pub fn from_stored(text: &str) -> Result<Self, PatternError> {
         if text.chars().count() > PATTERN_CHARS_MAX {
             return Err(PatternError::TooLong);
@@ -103,7 +103,7 @@ impl Pattern {
         strings
     }
 
-    /// Whether an event matches. What is no object matches no pattern.
+    /// Whether an event matches. An event that is not an object never matches.
     pub fn matches(&self, event: &Value, budget: &Budget) -> bool {
         Message::of_event(event, &|path| self.shared_path(path), budget)
             .is_some_and(|event| evaluate::matches(&self.0.nodes, &event))

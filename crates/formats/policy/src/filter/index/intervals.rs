@@ -1,16 +1,16 @@
 //! An interval tree: finds the ranges that a number is in.
 //!
-//! The numbers are the leaves of a binary tree. A range is kept at the one node whose middle it spans, in two orders:
-//! by its low end and by its high end. A lookup visits the nodes above the number. At each it reads the ranges in one
-//! of the orders until one does not contain the number. So it costs the height of the tree and what is found, and a
-//! range costs two entries.
+//! Numbers are the leaves of a binary tree. Each range is stored at the node whose midpoint it spans, sorted both by
+//! its low end and by its high end. A lookup visits the ancestors of the number. At each, it scans the ranges in one
+//! order until one does not contain the number. A lookup therefore costs the tree's height plus the number of results,
+//! and a range takes two entries.
 
 use std::collections::{BTreeSet, HashMap};
 
 use super::super::scalar::Numbers;
 use super::postings::{Candidates, LOOKUP_COST, Posting, Postings, add_posting, remove_posting};
 
-/// Levels of the tree: numbers have 48 bits, counted from the lowest.
+/// The levels of the tree. Numbers have 48 bits when offset from the minimum.
 const LEVELS: usize = 49;
 /// The greatest number of a policy.
 const UNITS_MAX: i64 = Numbers::OF_POLICIES.units_max();
@@ -42,7 +42,7 @@ impl Default for Intervals {
 }
 
 impl Intervals {
-    /// Adds a posting under a range. An empty range, which contains no number, is not kept.
+    /// Adds a posting under a range. An empty range is ignored.
     pub(super) fn insert(&mut self, low: i64, high: i64, posting: Posting) {
         let Some((low, high)) = leaves(low, high) else {
             return;
@@ -118,7 +118,7 @@ impl Intervals {
     }
 }
 
-/// A range as leaves, counted from the least number.
+/// Converts a range to leaf indexes, which are offsets from the minimum number.
 fn leaves(low: i64, high: i64) -> Option<(u64, u64)> {
     let leaf = |number: i64| u64::try_from(number.clamp(-UNITS_MAX, UNITS_MAX) + UNITS_MAX).ok();
     (low <= high).then_some((leaf(low)?, leaf(high)?))
@@ -130,7 +130,7 @@ fn node(low: u64, high: u64) -> (u8, u64) {
     (level, low >> level)
 }
 
-/// The first leaf of a node's second half; of a leaf, itself.
+/// The first leaf of a node's second half. For a leaf, the leaf itself.
 fn middle(level: u8, index: u64) -> u64 {
     let first = index << level;
     if level == 0 {
@@ -153,7 +153,7 @@ mod tests {
 
         /// Compares with checking each range.
         #[test]
-        fn a_number_finds_its_ranges(
+        fn lookup_returns_exactly_the_ranges_containing_a_number(
             ranges in prop::collection::vec((-40_i64..40, -40_i64..40, any::<bool>()), 0..40),
             far in prop::collection::vec((any::<i64>(), any::<i64>()), 0..4),
         ) {

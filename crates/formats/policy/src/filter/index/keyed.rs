@@ -12,8 +12,8 @@ use super::lengths::ByLength;
 use super::postings::{Candidates, LOOKUP_COST, Posting, Postings, add_posting, remove_posting};
 use crate::cidr::Cidr;
 
-/// Estimates how many messages meet a condition, to choose the term under which a policy is indexed. What is
-/// indexed under the condition already is added.
+/// These costs estimate how many messages satisfy a condition, to choose the term under which a policy is indexed. The
+/// number of policies that are already indexed under the condition is added.
 const COST_PART: usize = 16;
 const COST_RANGE: usize = 256;
 const COST_ANY: usize = 1 << 20;
@@ -25,16 +25,16 @@ pub(super) struct Keyed {
     numbers: HashMap<i64, Postings>,
     out_of_range: HashMap<Arc<str>, Postings>,
     literals: [Postings; 3],
-    /// Of conditions that many values meet. Whether one does is seen when the policy is evaluated.
+    /// Postings for unselective conditions. The full evaluation of the policy decides whether they match.
     exists: Postings,
     absent: Postings,
     prefixes: ByLength<Postings>,
     suffixes: ByLength<Postings>,
     ignoring_case: HashMap<Arc<str>, Postings>,
-    /// By the text before their first wildcard.
+    /// Keyed by the literal prefix before the first wildcard.
     wildcards: ByLength<BTreeMap<Arc<Wildcard>, Postings>>,
     cidrs: HashMap<Cidr, Postings>,
-    /// How many of `cidrs` have these bits.
+    /// The number of entries in `cidrs` for each prefix length.
     cidr_bits: BTreeMap<u8, usize>,
     ranges: Box<Intervals>,
     /// Each is evaluated by itself, since most values meet it.
@@ -165,17 +165,17 @@ impl Keyed {
         }
     }
 
-    /// Collects what may match if the message does not have the key.
+    /// Collects the candidates for a message that lacks the key.
     pub(super) fn collect_absent(&self, found: &mut Candidates) {
         self.absent.collect(found);
     }
 
-    /// Whether something may match if a message does not have the key.
+    /// Whether any policy can match a message that lacks the key.
     pub(super) fn has_absent(&self) -> bool {
         !self.absent.is_empty()
     }
 
-    /// Collects what may match if the key has these values.
+    /// Collects the candidates for a message with these values of the key.
     pub(super) fn collect(&self, values: &[Found<'_>], found: &mut Candidates) {
         let budget = found.budget;
         self.exists.collect(found);

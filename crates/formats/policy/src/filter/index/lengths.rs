@@ -1,5 +1,4 @@
-//! Finds the prefixes or suffixes of a text: they are in a map, in which the text is looked up once for each length
-//! that one has.
+//! Finds the stored prefixes or suffixes of a text, with one map lookup for each distinct stored length.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use crate::work::Budget;
 #[derive(Debug)]
 pub(super) struct ByLength<T> {
     parts: HashMap<Arc<str>, T>,
-    /// By length in bytes: how many parts have it.
+    /// The number of affixes of each length in bytes.
     lengths: BTreeMap<usize, usize>,
 }
 
@@ -36,7 +35,7 @@ impl<T: Default> ByLength<T> {
         self.parts.get(part)
     }
 
-    /// Changes the value of a part. `change` returns whether the part can be removed.
+    /// Updates the value of an affix. `change` returns whether the affix can be removed.
     pub(super) fn change(&mut self, part: &str, change: impl FnOnce(&mut T) -> bool) {
         let Some(known) = self.parts.get_mut(part) else {
             return;
@@ -53,7 +52,7 @@ impl<T: Default> ByLength<T> {
         }
     }
 
-    /// The values of the parts that the text begins with.
+    /// The values of all stored prefixes of the text.
     pub(super) fn beginnings<'s>(
         &'s self,
         text: &'s str,
@@ -65,7 +64,7 @@ impl<T: Default> ByLength<T> {
             .filter_map(|(length, _)| self.parts.get(text.get(..*length)?))
     }
 
-    /// The values of the parts that the text ends with.
+    /// The values of all stored suffixes of the text.
     pub(super) fn endings<'s>(
         &'s self,
         text: &'s str,
@@ -85,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_text_begins_and_ends_with_is_found() {
+    fn lookup_finds_all_prefixes_and_suffixes() {
         let mut parts: ByLength<u32> = ByLength::default();
         for (number, part) in ["", "a", "ab", "b", "é", "abc"].into_iter().enumerate() {
             *parts.entry(&part.into()) = number as u32;

@@ -1,11 +1,11 @@
 //! The policies of many subscriptions, evaluated together.
 //!
-//! A policy is indexed under the term that the fewest messages should meet, as estimated when the policy is inserted,
-//! or under one term of each branch of an `$or`. It is entered under each condition of a term, in the map for its operator.
-//! The values of a message are looked up in those maps, and only the policies that are found there are evaluated.
-//! So the cost of a message depends on its values and on what is found, and not on the number of subscriptions.
+//! Each policy is indexed under its most selective term, as estimated on insertion, or under one term of each `$or`
+//! branch. It gets an entry for each condition of that term, in the map for the condition's operator. A message's
+//! values are looked up in those maps, and only the resulting candidates are evaluated. The cost of a message therefore
+//! depends on its values and candidates, not on the number of subscriptions.
 //!
-//! Results are in the order of the ids. Memory: that of the policies, and about as much again for the index.
+//! Results are sorted by ID. The index takes about as much memory as the policies themselves.
 
 mod intervals;
 mod keyed;
@@ -30,7 +30,7 @@ pub struct FilterIndex<Id> {
     slots: Vec<Option<Slot<Id>>>,
     /// Indexes of free `slots`.
     free: Vec<u32>,
-    /// Those whose policy lets everything pass.
+    /// The subscriptions whose policy matches every message.
     unfiltered: BTreeSet<Id>,
     attributes: ScopeIndex,
     body: ScopeIndex,
@@ -63,17 +63,17 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
         Self::default()
     }
 
-    /// How many subscriptions it has.
+    /// The number of subscriptions.
     pub fn len(&self) -> usize {
         self.numbers.len() + self.unfiltered.len()
     }
 
-    /// Whether it has none.
+    /// Whether the index has no subscriptions.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Whether it lets everything pass to every subscription.
+    /// Whether every subscription receives every message.
     pub fn is_unfiltered(&self) -> bool {
         self.numbers.is_empty()
     }
@@ -132,7 +132,7 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
         self.unfiltered.iter()
     }
 
-    /// Those subscriptions with a policy on attributes that these attributes match, in order.
+    /// The subscriptions whose attribute policy matches these attributes, in order.
     pub fn matching_attributes(
         &self,
         attributes: &[FilterAttribute<'_>],
@@ -146,7 +146,7 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
         self.matching(&self.attributes, &message)
     }
 
-    /// Those subscriptions with a policy on bodies that this body matches, in order.
+    /// The subscriptions whose body policy matches this body, in order.
     pub fn matching_body(&self, body: &str, budget: &Budget) -> Vec<&Id> {
         if self.body.is_empty() {
             return Vec::new();

@@ -32,7 +32,7 @@ impl<'a> Candidates<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Posting(pub(super) u32);
 
-/// None, one or many: most values of most keys have one.
+/// A posting list, optimized for the common case of a single posting.
 #[derive(Debug, Default)]
 pub(super) enum Postings {
     #[default]
@@ -40,7 +40,7 @@ pub(super) enum Postings {
     One(Posting),
     #[expect(
         clippy::box_collection,
-        reason = "so that one, of which there are most, takes half the room"
+        reason = "boxing halves the size of the common single-posting case"
     )]
     Many(Box<BTreeSet<Posting>>),
 }

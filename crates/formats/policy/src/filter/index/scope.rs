@@ -12,10 +12,10 @@ use super::postings::{Candidates, LOOKUP_COST, Posting};
 #[derive(Debug, Default)]
 pub(super) struct ScopeIndex {
     keys: HashMap<Arc<str>, Key>,
-    /// Keys under whose absence something is indexed. A message does not name these keys, so every lookup goes through
-    /// them.
+    /// The keys with policies indexed under their absence. A message does not contain these keys, so every lookup
+    /// checks all of them.
     absent: BTreeSet<Arc<str>>,
-    /// No key is longer, so a longer path of a message need not be hashed.
+    /// The length of the longest key. Longer message paths need no lookup.
     key_len_max: usize,
 }
 
@@ -23,7 +23,7 @@ pub(super) struct ScopeIndex {
 struct Key {
     /// How many terms are on the key, whether or not they are indexed under it.
     terms: usize,
-    /// What is indexed under the key; for many keys that is nothing.
+    /// The key's index. Many keys have none.
     index: Option<Box<Keyed>>,
 }
 
@@ -32,7 +32,7 @@ impl ScopeIndex {
         self.keys.is_empty()
     }
 
-    /// The key as it is kept, if there is a condition on it.
+    /// Returns the interned key, if any policy has a condition on it.
     pub(super) fn known(&self, path: &str) -> Option<Arc<str>> {
         if path.len() > self.key_len_max {
             return None;
@@ -94,7 +94,8 @@ impl ScopeIndex {
         }
     }
 
-    /// The terms of which every matching message meets one, chosen so that few other messages do, and their cost.
+    /// Chooses selective terms such that every matching message satisfies at least one. Returns their cost and the
+    /// terms.
     fn choose<'n>(&self, nodes: &'n [Node]) -> (usize, Vec<&'n tree::Key>) {
         let options = nodes.iter().map(|node| match node {
             Node::Key(term) => {
@@ -119,7 +120,7 @@ impl ScopeIndex {
         options.min_by_key(|(cost, _)| *cost).unwrap_or_default()
     }
 
-    /// The policies that may match; some may be there twice.
+    /// The candidate policies for a message. The result may contain duplicates.
     pub(super) fn found(&self, message: &Message<'_>) -> Vec<Posting> {
         let mut found = Candidates::new(message.budget);
         for (path, values) in message.entries() {

@@ -12,7 +12,7 @@ use super::super::error::FilterError;
 use super::super::tree::{Expansion, Node, each_key, multiplied};
 use super::super::wildcard::Wildcard;
 
-/// Whether a key with conditions lies in another.
+/// Whether any key with conditions is nested in another key.
 pub(super) fn is_nested(nodes: &[Node]) -> bool {
     let mut nested = false;
     each_key(nodes, &mut |key| nested |= key.level > 1);
@@ -31,9 +31,9 @@ pub(super) fn check(nodes: &[Node]) -> Result<(), FilterError> {
     check_wildcards(nodes)
 }
 
-/// Source: reports of the wildcards that SNS has since July 2025; the guide's own words were not found.
+/// Source: reports on the wildcard support that SNS added in July 2025. The guide's own wording was not found.
 fn check_wildcards(nodes: &[Node]) -> Result<(), FilterError> {
-    // By path: points and patterns.
+    // The wildcard points and the number of patterns for each path.
     let mut keys: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     let mut too_many = false;
     each_key(nodes, &mut |key| {
@@ -72,9 +72,9 @@ fn wildcards(condition: &Condition) -> &[Wildcard] {
 
 /// Checks the limit on combinations.
 ///
-/// The combinations are those of "Filter policy constraints": of each alternative the product of its keys, a key being
-/// its values times its level; and of all alternatives the sum. AWS was recorded to take 150 and to refuse 152 and 160
-/// so counted.
+/// Combinations are counted as in "Filter policy constraints". A key counts as its number of values times its level, an
+/// alternative as the product of its keys, and the policy as the sum of its alternatives. AWS was recorded to accept
+/// 150 and to reject 152 and 160.
 pub(super) fn check_combinations(nodes: &[Node]) -> Result<(), FilterError> {
     let alternatives = multiplied(nodes, FILTER_COMBINATIONS_MAX as usize)?;
     let mut sum = 0_u64;
@@ -95,7 +95,7 @@ pub(super) fn check_combinations(nodes: &[Node]) -> Result<(), FilterError> {
     Ok(())
 }
 
-/// Checks an event pattern's alternatives. The values of a key multiply nothing here.
+/// Checks the limits on an event pattern's alternatives. The number of values per key does not count.
 pub(super) fn check_pattern(nodes: &[Node]) -> Result<(), FilterError> {
     let expansion = Expansion::of(nodes);
     if expansion.alternatives > PATTERN_ALTERNATIVES_MAX || expansion.keys_max > PATTERN_KEYS_MAX {

@@ -1,7 +1,7 @@
 //! Match expressions, such as `{"prefix": "a"}`.
 //!
-//! Errors are worded as in AWS's rules library, or where that differs as AWS was recorded to answer;
-//! tests/integration/filter/refusals.rs has the source of each.
+//! Error messages follow AWS's rules library, or recorded AWS responses where those differ.
+//! tests/integration/filter/parse_errors.rs names the source of each.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ const INVALID_EXCLUSION: &str =
     "Value of anything-but must be an array or single string/number value.";
 
 impl<'a> Parser<'a> {
-    /// Parses the rest of an expression, behind its first brace.
+    /// Parses the rest of an expression after its opening brace.
     pub(super) fn expression(&mut self) -> Result<Condition, FilterError> {
         let Token::Field(name) = self.next()? else {
             return Err(self.broken("Match expression name not found"));
@@ -47,7 +47,7 @@ impl<'a> Parser<'a> {
             "wildcard" => Condition::Wildcard(Arc::new(self.wildcard()?)),
             "cidr" => {
                 let Token::Text(text) = self.next()? else {
-                    // The library has the same message here, though this is no prefix.
+                    // The library uses this message here too, although the operator is not `prefix`.
                     return Err(self.broken("prefix match pattern must be a string"));
                 };
                 Condition::Cidr(Arc::new(Cidr::parse(&text).map_err(FilterError::Rule)?))
@@ -65,8 +65,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses the text that the operator has, or `{"equals-ignore-case": text}`, which only event patterns have there.
-    /// That text is returned folded, with `true`.
+    /// Parses the operator's string operand. Event patterns also allow `{"equals-ignore-case": text}`, which is
+    /// returned in lower case with `true`.
     fn text_or_ignoring_case(&mut self, operator: &str) -> Result<(Arc<str>, bool), FilterError> {
         let token = self.next()?;
         if token != Token::ObjectStart || self.language == Language::Policies {
@@ -85,7 +85,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses the text that the operator has.
+    /// Parses the operator's string operand.
     fn text(&mut self, operator: &str) -> Result<Arc<str>, FilterError> {
         let token = self.next()?;
         self.text_of(&token, operator)
@@ -119,7 +119,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses an expression behind `anything-but`, such as `{"prefix": "a"}`.
+    /// Parses an expression inside `anything-but`, such as `{"prefix": "a"}`.
     fn excluded_pattern(&mut self) -> Result<Excluded, FilterError> {
         let Token::Field(name) = self.next()? else {
             return Err(self.broken("Anything-But expression name not found"));
@@ -151,7 +151,7 @@ impl<'a> Parser<'a> {
         Ok(excluded)
     }
 
-    /// Parses a text, or an array of them where the language has one.
+    /// Parses a string, or an array of strings if the language allows one.
     fn excluded_texts(&mut self, operator: &str) -> Result<Vec<Arc<str>>, FilterError> {
         let token = self.next()?;
         if token != Token::ArrayStart || !self.language.excludes_lists(operator) {
@@ -181,7 +181,7 @@ impl<'a> Parser<'a> {
         Err(self.broken(message))
     }
 
-    /// Parses the rest of an array behind `anything-but`: texts or numbers.
+    /// Parses the rest of an `anything-but` array of strings or numbers.
     fn excluded_list(&mut self) -> Result<Excluded, FilterError> {
         let mut values = Vec::new();
         let mut texts = false;

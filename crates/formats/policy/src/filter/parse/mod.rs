@@ -1,6 +1,6 @@
 //! Parses the text of a policy, or of an event pattern.
 //!
-//! Checked in this order, as far as AWS's answers show it: JSON, the rules of the language, nesting, keys, complexity.
+//! The checks follow the order seen in AWS's responses: JSON syntax, language rules, nesting, key count, complexity.
 
 mod bounds;
 mod expression;
@@ -19,8 +19,8 @@ use super::tree::{Key, Node};
 use super::{FilterError, FilterPolicy, FilterScope};
 use crate::json::{JsonError, Reader, Token, compact, located};
 
-/// Levels of nested objects that are parsed of a policy. A policy of more levels has too many combinations in any case, as the
-/// level of a key multiplies them.
+/// The maximum nesting depth that is parsed. A deeper policy has too many combinations anyway, because a key's level
+/// multiplies them.
 const DEPTH_MAX: u32 = FILTER_COMBINATIONS_MAX as u32;
 /// Total bytes of the paths of all keys. Each repeats the names above it, so a small policy could otherwise take gigabytes.
 const PATHS_BYTES_MAX: usize = 16 * FILTER_POLICY_BYTES_MAX;
@@ -48,8 +48,8 @@ pub(super) fn parse(text: &str, scope: FilterScope) -> Result<FilterPolicy, Filt
     })
 }
 
-/// Parses an event pattern. Only the errors [`FilterError::Json`], [`FilterError::Rule`] and
-/// [`FilterError::TooComplex`] come of it.
+/// Parses an event pattern. The only possible errors are [`FilterError::Json`], [`FilterError::Rule`] and
+/// [`FilterError::TooComplex`].
 pub(crate) fn pattern(text: &str) -> Result<Arc<[Node]>, FilterError> {
     // AWS stops reading at the end of the object, and its published samples contain a surplus closing brace.
     let trimmed = text.trim_end().strip_suffix('}');
@@ -60,7 +60,8 @@ pub(crate) fn pattern(text: &str) -> Result<Arc<[Node]>, FilterError> {
     Ok(nodes.into())
 }
 
-/// AWS's message for invalid JSON, which ends with the words of its parser. Only some of those were found recorded.
+/// AWS's error for invalid JSON, which ends with its parser's message. Recordings exist for only some of those
+/// messages.
 fn not_json(error: &JsonError, text: &str) -> FilterError {
     FilterError::Json(error.described(text))
 }
@@ -74,7 +75,7 @@ struct All {
 }
 
 impl All {
-    /// Adds a key. Of one that is written twice the last conditions count, as in AWS's parser.
+    /// Adds a key. For a duplicate key, the last conditions apply, as in AWS's parser.
     fn put(&mut self, path: Arc<str>, level: u32, conditions: Vec<Condition>) {
         let key = Node::Key(Key {
             path: Arc::clone(&path),
@@ -96,9 +97,9 @@ struct Parser<'a> {
     reader: Reader<'a>,
     path: String,
     paths_bytes: usize,
-    /// Keys with the same path share it.
+    /// The interned paths, which keys with the same path share.
     paths: BTreeSet<Arc<str>>,
-    /// How many objects and alternatives the parser is in.
+    /// The current nesting depth, counting objects and `$or` branches.
     depth: u32,
 }
 
@@ -136,7 +137,7 @@ impl<'a> Parser<'a> {
         FilterError::Rule(format!("{message}\n at {place}"))
     }
 
-    /// Parses the rest of an object, behind its first brace.
+    /// Parses the rest of an object after its opening brace.
     fn object(&mut self, all: &mut All, level: u32) -> Result<(), FilterError> {
         self.depth += 1;
         match self.language {
@@ -186,7 +187,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Parses the rest of an array of conditions, behind its first bracket.
+    /// Parses the rest of an array of conditions after its opening bracket.
     fn conditions(&mut self) -> Result<Vec<Condition>, FilterError> {
         let mut conditions = Vec::new();
         loop {

@@ -6,7 +6,7 @@ use super::{FilterError, Language, Parser};
 use crate::json::Token;
 
 impl Parser<'_> {
-    /// Parses the rest of the expression, behind its name.
+    /// Parses the rest of the expression after the name `numeric`.
     pub(super) fn numeric(&mut self) -> Result<Condition, FilterError> {
         if self.next()? != Token::ArrayStart {
             return Err(self.broken("Value of numeric must be an array."));
@@ -22,7 +22,7 @@ impl Parser<'_> {
             ">" => self.at_least(">", 1)?,
             ">=" => self.at_least(">=", 0)?,
             other => {
-                // AWS reads one token more before it looks at the operator.
+                // AWS reads one more token before it validates the operator.
                 self.next()?;
                 return Err(self.broken(&format!("Unrecognized numeric range operator: {other}")));
             }
@@ -43,7 +43,7 @@ impl Parser<'_> {
         }
     }
 
-    /// A number in the smallest unit.
+    /// Parses a number into fixed-point units.
     fn number(&mut self, operator: &str) -> Result<i64, FilterError> {
         let Token::Number(text) = self.next()? else {
             return Err(self.broken(&format!("Value of {operator} must be numeric")));

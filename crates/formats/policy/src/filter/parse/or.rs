@@ -1,4 +1,4 @@
-//! `$or`: when it is the operator, and what it holds.
+//! Recognizes and parses the `$or` operator.
 //!
 //! Source: "AND/OR logic". `$or` is the operator if an array of at least two objects follows, none of which has a
 //! reserved name; otherwise it is an ordinary key.
@@ -37,7 +37,7 @@ const RESERVED: &[&str] = &[
     "ip-address-not-in-range",
 ];
 
-/// Whether what follows the name makes it the operator. Does not move the reader.
+/// Whether the value after `$or` makes it an operator rather than a key. Does not advance the reader.
 pub(super) fn is_operator(reader: &Reader<'_>) -> bool {
     looks_like_one(reader.clone()).unwrap_or(false)
 }

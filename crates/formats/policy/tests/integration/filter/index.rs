@@ -17,8 +17,8 @@ fn parsed(policies: &[Value], scope: FilterScope) -> Vec<(u32, Value, FilterPoli
     all
 }
 
-/// An index into which every policy was put, some of them twice, and from which each third one was removed; and the
-/// numbers of those that are left.
+/// Builds an index by inserting every policy, some of them twice, and then removing every third. Also returns the
+/// remaining numbers.
 fn index(policies: &[(u32, Value, FilterPolicy)]) -> (FilterIndex<u32>, Vec<u32>) {
     let mut index = FilterIndex::new();
     for (number, _, policy) in policies {
@@ -44,7 +44,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_500))]
 
     #[test]
-    fn attributes_find_their_policies(
+    fn index_agrees_with_naive_evaluation_on_attributes(
         policies in prop::collection::vec(generated::flat_policy(), 1..12),
         messages in prop::collection::vec(generated::attributes(), 1..8),
     ) {
@@ -66,7 +66,7 @@ proptest! {
     }
 
     #[test]
-    fn bodies_find_their_policies(
+    fn index_agrees_with_naive_evaluation_on_bodies(
         policies in prop::collection::vec(generated::nested_policy(), 1..12),
         bodies in prop::collection::vec(generated::body(), 1..6),
     ) {
@@ -89,7 +89,7 @@ proptest! {
 }
 
 #[test]
-fn scopes_and_unfiltered_ones_are_kept_apart() {
+fn index_separates_scopes_and_unfiltered_subscriptions() {
     let mut index = FilterIndex::new();
     let parse = |text, scope| FilterPolicy::parse(text, scope).expect(text);
     index.insert("nothing", parse("", FilterScope::MessageAttributes));

@@ -1,5 +1,4 @@
-//! Filter policies: the language, what is refused, the index, the page; and event patterns, which are nearly the same
-//! language.
+//! Tests of filter policies and event patterns: operators, parse errors, the index and the documented examples.
 #![expect(clippy::disallowed_methods, reason = "tests run without a node")]
 
 mod index;

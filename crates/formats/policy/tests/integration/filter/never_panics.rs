@@ -1,4 +1,4 @@
-//! No text makes a filter panic.
+//! Checks that no input makes a filter panic.
 
 use crate::filter::support::generated;
 use levada_policy::filter::{FilterAttribute, FilterError, FilterIndex, FilterPolicy, FilterScope};
@@ -44,7 +44,7 @@ fn ask(text: &str) {
     }
 }
 
-/// Texts of random pieces of policies, which get further than random characters.
+/// Generates random sequences of policy tokens, which reach deeper into the parser than random characters.
 fn pieces() -> impl Strategy<Value = String> {
     let piece = prop::sample::select(
         &[
@@ -88,18 +88,18 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn of_bytes(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         ask(&String::from_utf8_lossy(&bytes));
     }
 
     #[test]
-    fn of_pieces(text in pieces()) {
+    fn random_policy_tokens_never_panic(text in pieces()) {
         ask(&text);
     }
 
-    /// A policy, cut off or with something put in.
+    /// Truncates a valid policy, or inserts text into it.
     #[test]
-    fn of_damaged_policies(
+    fn corrupted_policies_never_panic(
         policy in generated::nested_policy(),
         at in any::<prop::sample::Index>(),
         piece in pieces(),
@@ -116,7 +116,7 @@ proptest! {
 }
 
 #[test]
-fn of_deep_ones() {
+fn deeply_nested_input_never_panics() {
     let deep = |open: &str, middle: &str, close: &str, depth: usize| {
         format!("{}{middle}{}", open.repeat(depth), close.repeat(depth))
     };
@@ -135,7 +135,7 @@ fn of_deep_ones() {
 }
 
 #[test]
-fn of_long_ones() {
+fn very_long_input_never_panics() {
     let number = "9".repeat(200_000);
     ask(&number);
     ask(&format!("{{\"a\":[{number}]}}"));

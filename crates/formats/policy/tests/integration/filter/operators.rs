@@ -1,7 +1,7 @@
-//! Each operator, by the examples of the developer guide and by what AWS was recorded to do.
+//! Tests each operator with the developer guide's examples and with recorded AWS behavior.
 //!
-//! The guide's pages are named; *recorded* is as in refusals.rs. The examples that users are shown are in
-//! docs/services/sns/filters.md and run by page.rs.
+//! Comments name the guide's pages. *Recorded* is defined in parse_errors.rs. The user examples in
+//! docs/services/sns/filters.md are run by doc_examples.rs.
 
 use levada_policy::filter::FilterScope;
 
@@ -29,7 +29,7 @@ fn check(scope: FilterScope, cases: &[Case<'_>]) {
 
 /// "String value matching", "Key matching".
 #[test]
-fn texts_in_attributes() {
+fn string_operators_match_attributes() {
     check(
         FilterScope::MessageAttributes,
         &[
@@ -54,7 +54,7 @@ fn texts_in_attributes() {
                 &[
                     r#"{"customer_interests": {"Type": "String", "Value": "baseball"}}"#,
                     r#"{"customer_interests": {"Type": "String", "Value": "football"}}"#,
-                    // It has a value that is neither.
+                    // The array also has a value that is not excluded.
                     r#"{"customer_interests": {"Type": "String.Array", "Value": "[\"rugby\", \"baseball\"]"}}"#,
                 ],
                 &[
@@ -139,7 +139,7 @@ fn texts_in_attributes() {
 
 /// "Numeric value matching".
 #[test]
-fn numbers() {
+fn numeric_operators_match_numbers() {
     check(
         FilterScope::MessageAttributes,
         &[
@@ -203,7 +203,7 @@ fn numbers() {
 
 /// "AND/OR logic".
 #[test]
-fn and_and_or() {
+fn keys_combine_with_and_and_branches_with_or() {
     check(
         FilterScope::MessageAttributes,
         &[
@@ -228,7 +228,7 @@ fn and_and_or() {
                     r#"{"metricName": {"Type": "String", "Value": "CPUUtilization"}}"#,
                 ],
             ),
-            // An ordinary key, where it is not the operator.
+            // Here `$or` is an ordinary key, not the operator.
             (
                 r#"{"$or": ["a", "b"]}"#,
                 &[r#"{"$or": {"Type": "String", "Value": "b"}}"#],
@@ -239,7 +239,7 @@ fn and_and_or() {
                 &[r#"{"$or": {"Type": "String", "Value": "xb"}}"#],
                 &["{}"],
             ),
-            // Of a key that is written twice the later one counts.
+            // For a duplicate key, the last one applies.
             (
                 r#"{"a": ["x"], "a": ["y"]}"#,
                 &[r#"{"a": {"Type": "String", "Value": "y"}}"#],
@@ -249,9 +249,9 @@ fn and_and_or() {
     );
 }
 
-/// Recorded, and of the guide's "Amazon SNS example filter policies".
+/// Recorded, and from the guide's "Amazon SNS example filter policies".
 #[test]
-fn bodies() {
+fn body_policies_match_nested_json() {
     let s3 = r#"{"Records": {"s3": {"object": {"key": [{"prefix": "auto-"}]}}, "eventName": [{"prefix": "ObjectCreated:"}]}}"#;
     check(
         FilterScope::MessageBody,
@@ -345,7 +345,7 @@ fn bodies() {
                     "{}",
                 ],
             ),
-            // "exists" looks at leaves.
+            // "exists" applies only to leaves.
             (
                 r#"{"a": [{"exists": true}]}"#,
                 &[r#"{"a": null}"#, r#"{"a": [1]}"#],

@@ -34,18 +34,18 @@ fn page() -> String {
 }
 
 #[test]
-fn what_is_delivered() {
+fn documented_delivery_examples_hold() {
     let page = page();
     let rows = rows(&page, &["policy", "scope", "message", "delivered"]);
     assert!(rows.len() > 40, "{} rows were found", rows.len());
     for row in rows {
         let [policy, scope, message, delivered] = &row[..] else {
-            panic!("{row:?} has other columns");
+            panic!("{row:?} has the wrong number of columns");
         };
         let scope = match scope.as_str() {
             "attributes" => FilterScope::MessageAttributes,
             "body" => FilterScope::MessageBody,
-            other => panic!("{other} is no scope"),
+            other => panic!("{other} is not a scope"),
         };
         let wanted = match delivered.as_str() {
             "yes" => true,
@@ -57,13 +57,13 @@ fn what_is_delivered() {
 }
 
 #[test]
-fn what_is_refused() {
+fn documented_invalid_policies_return_the_documented_errors() {
     let page = page();
     let rows = rows(&page, &["policy", "error message"]);
     assert!(rows.len() > 5, "{} rows were found", rows.len());
     for row in rows {
         let [policy, said] = &row[..] else {
-            panic!("{row:?} has other columns");
+            panic!("{row:?} has the wrong number of columns");
         };
         let told = FilterPolicy::parse(policy, FilterScope::MessageAttributes)
             .err()

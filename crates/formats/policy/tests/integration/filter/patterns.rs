@@ -1,7 +1,7 @@
-//! Event patterns: what they have besides the language of filter policies, what is refused, and the bounds.
+//! Tests the additional operators, the errors and the limits of event patterns.
 //!
-//! Sources are the pages "Comparison operators" and "Content filtering" of EventBridge's guide, and for words and
-//! arrays the rules library aws/event-ruler.
+//! Sources: "Comparison operators" and "Content filtering" in EventBridge's guide and, for error messages and arrays,
+//! the rules library aws/event-ruler.
 
 use levada_policy::pattern::{Pattern, PatternError};
 use levada_policy::work::Budget;
@@ -44,7 +44,7 @@ fn check(cases: &[(Value, &[Value], &[Value])]) {
 }
 
 #[test]
-fn each_operator() {
+fn each_operator_matches_the_expected_values() {
     check(&[
         (
             json!(["x", 1.5, true, null]),
@@ -99,7 +99,7 @@ fn each_operator() {
             &[json!("10.0.0.255"), json!("fd00::1")],
             &[json!("10.0.1.0"), json!("ten")],
         ),
-        // Seconds since 1970 are in range, milliseconds are not: they are equal or not, and nothing else.
+        // Epoch seconds are in range. Epoch milliseconds are not, so they support only equality.
         (
             json!([{"numeric": [">", 1_700_000_000.5, "<=", 5e9]}]),
             &[json!(1_700_000_001), json!(5_000_000_000_u64)],
@@ -131,7 +131,7 @@ fn each_operator() {
 
 /// Records as Lambda filters them.
 #[test]
-fn records() {
+fn patterns_filter_lambda_event_records() {
     let record = json!({
         "messageId": "1",
         "body": {"RecordNumber": 1234, "RequestCode": "BBBB", "items": [{"sku": "a", "n": 1}, {"sku": "b", "n": 2}]},
@@ -154,7 +154,7 @@ fn records() {
         // Both values must be in one element of the array.
         (r#"{"body": {"items": {"sku": ["b"], "n": [2]}}}"#, true),
         (r#"{"body": {"items": {"sku": ["a"], "n": [2]}}}"#, false),
-        // The whole body is no value.
+        // An object is not a leaf value.
         (r#"{"body": ["BBBB"]}"#, false),
     ];
     for (text, wanted) in cases {
@@ -170,7 +170,7 @@ fn records() {
 }
 
 #[test]
-fn words_say_what_and_where() {
+fn parse_errors_report_reason_and_position() {
     let cases = [
         (r#"{"a": "x"}"#, "\"a\" must be an object or an array", 8),
         (
@@ -199,7 +199,7 @@ fn words_say_what_and_where() {
             format!("{message}\n at [Source: (String)\"{text}\"; line: 1, column: {column}]");
         assert_eq!(refused(text), wanted);
     }
-    // The place is that of the text as it was given.
+    // The position refers to the original text, not to its compact form.
     let lines = refused("{\n  \"a\": [\n    {\"numeric\": [\">\", 6e9]}]}");
     assert!(
         lines.starts_with("Value must be between -5.0E9 and 5.0E9, inclusive\n"),
@@ -215,7 +215,7 @@ fn words_say_what_and_where() {
 }
 
 #[test]
-fn bounds() {
+fn patterns_over_the_limits_are_rejected() {
     let padded = |length: usize| format!("{:length$}", r#"{"é": [1]}"#);
     assert!(Pattern::parse(&padded(PATTERN_CHARS_MAX)).is_ok());
     assert_eq!(
@@ -251,9 +251,10 @@ fn bounds() {
     assert_eq!(Pattern::parse(&more), Err(PatternError::TooComplex));
 }
 
-/// Every half of 16 keys is met by some element: far more sets than are kept, and none of them decides.
+/// Each half of 16 keys is satisfied by some element. That exceeds the number of retained term sets, but must not
+/// affect the result.
 #[test]
-fn an_event_of_many_halves() {
+fn event_with_many_partial_matches_is_evaluated_correctly() {
     let keys: Vec<String> = (0..16).map(|key| format!("k{key}")).collect();
     let conditions: Value = keys.iter().map(|key| (key.clone(), json!([1]))).collect();
     let pattern = parsed(&json!({"all": {"in": conditions}}).to_string());
@@ -282,7 +283,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn agree_with_a_plain_evaluation(
+    fn patterns_agree_with_naive_evaluation(
         pattern in generated::event_pattern(),
         events in prop::collection::vec(generated::body(), 1..8),
     ) {

@@ -1,11 +1,11 @@
-//! What is refused, word for word.
+//! Checks the exact error messages for invalid filter policies.
 //!
-//! Where each is from:
-//! - *recorded*: what AWS answered to a test suite that others keep (localstack/localstack,
-//!   tests/aws/services/sns/test_sns_filter_policy.snapshot.json, of May 2024); the place in the text is AWS's too.
-//! - *library*: the words of aws/event-ruler (JsonRuleCompiler, CIDR, ComparableNumber, WildcardParser), which the
-//!   recorded ones are the words of. AWS was not seen to say them for SNS.
-//! - *ours*: not found anywhere.
+//! The sources of the messages:
+//! - *recorded*: AWS responses in LocalStack's test suite (localstack/localstack,
+//!   tests/aws/services/sns/test_sns_filter_policy.snapshot.json, May 2024), including the positions.
+//! - *library*: the messages of aws/event-ruler (JsonRuleCompiler, CIDR, ComparableNumber, WildcardParser), from which
+//!   the recorded ones also come. They were not observed from SNS.
+//! - *ours*: no source was found.
 
 use levada_policy::filter::{FilterError, FilterPolicy, FilterScope};
 
@@ -16,14 +16,14 @@ fn refused(policy: &str, scope: FilterScope) -> String {
     }
 }
 
-/// Policies as AWS quotes them, with the words and the column.
+/// Each case is a policy as AWS quotes it, the message and the column.
 fn check(cases: &[(&str, &str, u32)]) {
     for (policy, message, column) in cases {
         let wanted = format!(
             "FilterPolicy: {message}\n at [Source: (String)\"{policy}\"; line: 1, column: {column}]"
         );
         assert_eq!(refused(policy, FilterScope::MessageAttributes), wanted);
-        // With added blanks the error is the same: AWS quotes the policy as it writes it anew.
+        // Extra whitespace does not change the error, because AWS quotes the re-serialized policy.
         let spaced = policy.replace(':', " : ").replace(',', ",\n  ");
         assert_eq!(refused(&spaced, FilterScope::MessageBody), wanted);
     }
@@ -31,7 +31,7 @@ fn check(cases: &[(&str, &str, u32)]) {
 
 /// Recorded.
 #[test]
-fn of_the_language() {
+fn invalid_operators_return_recorded_errors() {
     check(&[
         (
             r#"{"key":[["value"]]}"#,
@@ -123,7 +123,7 @@ fn of_the_language() {
 
 /// Recorded.
 #[test]
-fn of_numeric() {
+fn invalid_numeric_conditions_return_recorded_errors() {
     check(&[
         (
             r#"{"key":[{"numeric":[]}]}"#,
@@ -198,10 +198,10 @@ fn of_numeric() {
     ]);
 }
 
-/// Library; "Empty arrays are not allowed" was also seen by users of SNS (aws/aws-cdk, issue 16549). The bound on
-/// numbers is that of "Filter policy constraints", the words are ComparableNumber's with it.
+/// Library. SNS users have also seen "Empty arrays are not allowed" (aws/aws-cdk, issue 16549). The number limit comes
+/// from "Filter policy constraints", and its message from ComparableNumber.
 #[test]
-fn of_the_language_as_the_library_has_it() {
+fn invalid_policies_return_event_ruler_errors() {
     check(&[
         (r#"["key"]"#, "Filter is not an object", 2),
         (r#""key""#, "Filter is not an object", 2),
@@ -263,8 +263,8 @@ fn of_the_language_as_the_library_has_it() {
             "Value must be between -1.0E9 and 1.0E9, inclusive",
             35,
         ),
-        // Not the operator, as its objects have reserved names: so an array of expressions, of which the first is
-        // wrong.
+        // The objects have reserved names, so `$or` is a key with an array of expressions, the first of which is
+        // invalid.
         (
             r#"{"$or":[{"numeric":123},{"prefix":"abc"}]}"#,
             "Value of numeric must be an array.",
@@ -281,7 +281,7 @@ fn of_the_language_as_the_library_has_it() {
 
 /// Library: these messages have no position.
 #[test]
-fn of_patterns() {
+fn invalid_pattern_operands_return_errors_without_position() {
     let cases = [
         (
             r#"{"key":[{"cidr":"10.0.0.0"}]}"#,
@@ -307,7 +307,7 @@ fn of_patterns() {
 
 /// Recorded: the message does not quote the policy.
 #[test]
-fn of_what_is_no_json() {
+fn invalid_json_error_does_not_quote_the_policy() {
     assert_eq!(
         refused("{invalidjson}", FilterScope::MessageAttributes),
         "FilterPolicy: failed to parse JSON. Unexpected character ('i' (code 105)): was expecting double-quote to start \
@@ -328,9 +328,9 @@ fn of_what_is_no_json() {
     }
 }
 
-/// Recorded, but for the size, which is ours.
+/// Recorded, except for the size error, which is ours.
 #[test]
-fn of_bounds() {
+fn policies_over_the_limits_are_rejected() {
     use FilterScope::{MessageAttributes as Attributes, MessageBody as Body};
     let too_complex = "FilterPolicy: Filter policy is too complex";
     let too_many_keys = "FilterPolicy: Filter policy can not have more than 5 keys";
@@ -391,7 +391,7 @@ fn of_bounds() {
 
 /// Recorded: 152 and 160 are too much, 150 is not.
 #[test]
-fn of_combinations_with_or() {
+fn or_policies_over_150_combinations_are_rejected() {
     let refused = |text: &str, scope| FilterPolicy::parse(text, scope).err();
     let flat = |source: &str, names: &str, spaces: &str| {
         format!(
@@ -422,11 +422,11 @@ fn of_combinations_with_or() {
     );
 }
 
-/// From a report of the wildcards that SNS has since July 2025 (chaosreload.github.io, "SNS message filtering
-/// operators"): at most three in a pattern; one is a point, several are three each; a key's points are taken times its
-/// patterns; at most 100.
+/// From a report on the wildcard support that SNS added in July 2025 (chaosreload.github.io, "SNS message filtering
+/// operators"). A pattern has at most three wildcards. A single one costs one point, and several cost three each. A
+/// key's points are multiplied by its number of patterns, and the limit is 100.
 #[test]
-fn of_wildcards() {
+fn wildcards_over_the_complexity_limit_are_rejected() {
     let patterns = |pattern: &str, count: usize| {
         let all: Vec<String> = (0..count)
             .map(|number| format!("{{\"wildcard\":\"{number}{pattern}\"}}"))
@@ -447,7 +447,7 @@ fn of_wildcards() {
 
 /// Recorded.
 #[test]
-fn of_scopes() {
+fn unknown_scope_is_rejected() {
     let told = "RandomValue"
         .parse::<FilterScope>()
         .map_err(|error| error.to_string());

@@ -1,4 +1,4 @@
-//! Every way in which four policies can agree or not.
+//! Tests every combination of outcomes from the four types of policy.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use levada_policy::iam::{Caller, Context, Policies, Policy, PolicyKind, Refusal,
 const USER: &str = "arn:aws:iam::111111111111:user/ada";
 const QUEUE: &str = "arn:aws:sqs:us-east-1:111111111111:orders";
 
-/// What one policy says of the request.
+/// One policy's outcome for the request.
 #[derive(Clone, Copy, PartialEq)]
 enum Says {
     Allow,
@@ -51,7 +51,7 @@ fn decide(policies: Policies<'_>) -> Result<(), Refusal> {
 }
 
 #[test]
-fn four_policies_in_one_account() {
+fn same_account_decision_combines_all_four_policy_types() {
     for identity in EACH {
         for boundary in EACH {
             for session in EACH {
@@ -81,7 +81,7 @@ fn four_policies_in_one_account() {
 }
 
 #[test]
-fn a_policy_that_names_the_account_leaves_it_to_the_callers_own() {
+fn account_principal_delegates_to_identity_policies() {
     let account = of_resource(Says::Allow, "111111111111");
     let by_account = |identity| {
         decide(Policies {
@@ -100,7 +100,7 @@ fn a_policy_that_names_the_account_leaves_it_to_the_callers_own() {
 }
 
 #[test]
-fn another_account_needs_both_sides() {
+fn cross_account_access_requires_identity_and_resource_policy() {
     for identity in EACH {
         for resource in EACH {
             let decided = decide(Policies {
@@ -126,7 +126,7 @@ fn another_account_needs_both_sides() {
 }
 
 #[test]
-fn root_is_stopped_by_its_own_queue_only() {
+fn root_user_is_denied_only_by_the_resource_policy() {
     let root = Policies {
         is_root: true,
         ..Policies::default()
@@ -144,7 +144,7 @@ fn root_is_stopped_by_its_own_queue_only() {
 }
 
 #[test]
-fn a_policy_of_an_identity_names_no_principal() {
+fn identity_policy_requires_resource_and_rejects_principal() {
     let with = statement(Says::Allow, r#""Principal": "*","#);
     let said = Policy::parse_identity(&with).unwrap_err().to_string();
     assert!(said.contains("principal"), "{said}");

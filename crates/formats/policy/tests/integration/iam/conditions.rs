@@ -26,7 +26,7 @@ fn on(
 }
 
 #[test]
-fn texts() {
+fn string_operators_compare_strings() {
     check(&[
         on(
             "StringEquals",
@@ -75,7 +75,7 @@ fn texts() {
 }
 
 #[test]
-fn arns() {
+fn arn_operators_match_arns() {
     let topic = "arn:aws:sns:eu-west-1:111122223333:events";
     for operator in ["ArnEquals", "ArnLike"] {
         check(&[
@@ -100,7 +100,7 @@ fn arns() {
 }
 
 #[test]
-fn numbers() {
+fn numeric_operators_compare_numbers() {
     check(&[
         on(
             "NumericEquals",
@@ -142,7 +142,7 @@ fn numbers() {
 }
 
 #[test]
-fn dates() {
+fn date_operators_compare_dates() {
     let noon = "2026-11-28T12:00:00Z";
     check(&[
         on(
@@ -185,7 +185,7 @@ fn dates() {
 }
 
 #[test]
-fn the_time_of_a_request() {
+fn conditions_can_test_the_request_time() {
     let mut context = Context::new();
     context.insert_now(1_795_867_200_999);
     let request = Request {
@@ -215,7 +215,7 @@ fn the_time_of_a_request() {
 }
 
 #[test]
-fn truth_addresses_and_absence() {
+fn bool_ip_address_and_null_operators_match() {
     check(&[
         on(
             "Bool",
@@ -252,7 +252,7 @@ fn truth_addresses_and_absence() {
 }
 
 #[test]
-fn if_exists() {
+fn if_exists_holds_when_the_key_is_missing() {
     check(&[
         on(
             "StringEqualsIfExists",
@@ -277,7 +277,7 @@ fn if_exists() {
 
 /// AWS's services accept a condition whose list is empty.
 #[test]
-fn a_condition_that_lists_nothing_opens_nothing() {
+fn condition_with_empty_value_list_grants_nothing() {
     let key = json!({"context": {"k": "a"}});
     for operator in [
         "StringEquals",
@@ -295,7 +295,7 @@ fn a_condition_that_lists_nothing_opens_nothing() {
             assert_eq!(said, Outcome::NoMatch, "{operator} {request}");
         }
     }
-    // A denial that excepts nobody is for everybody.
+    // A Deny with an empty list of exceptions applies to every caller.
     let denying = |operator: &str| {
         let statement = json!({"Effect": "Deny", "Condition": {operator: {"k": []}}});
         outcome(&statement, &key)
@@ -305,7 +305,7 @@ fn a_condition_that_lists_nothing_opens_nothing() {
 }
 
 #[test]
-fn keys_with_several_values() {
+fn set_operators_evaluate_multivalued_keys() {
     let (ab, ac, cd) = (json!(["a", "b"]), json!(["a", "c"]), json!(["c", "d"]));
     check(&[
         on(
@@ -361,7 +361,7 @@ fn all_operators_and_keys_must_hold() {
 }
 
 #[test]
-fn variables() {
+fn variables_are_substituted_in_condition_values() {
     check(&[(
         json!({"Condition": {"StringEquals": {"a": "${b}"}}}),
         vec![json!({"context": {"a": "x", "b": "x"}})],

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::iam::support::{QUEUE, check, decided, policy_of};
 
 #[test]
-fn principals() {
+fn principal_element_matches_only_listed_callers() {
     let user = "arn:aws:iam::444455556666:user/ann";
     check(&[
         (
@@ -65,7 +65,7 @@ fn principals() {
 }
 
 #[test]
-fn actions_and_resources() {
+fn action_and_resource_elements_match_requests() {
     check(&[
         (
             json!({"Action": ["SQS:Send*", "sqs:GetQueue?rl"]}),
@@ -107,7 +107,7 @@ fn actions_and_resources() {
                 json!({"context": {"aws:principaltag/queue": "*"}}),
             ],
         ),
-        // An unknown variable does not make a statement apply that allows.
+        // An unknown variable never makes an Allow statement apply.
         (
             json!({"NotResource": "arn:aws:sqs:*:*:${aws:PrincipalTag/queue}"}),
             vec![json!({"context": {"aws:principaltag/queue": "bills"}})],
@@ -123,15 +123,15 @@ fn actions_and_resources() {
 }
 
 #[test]
-fn a_statement_without_resource_is_for_what_it_is_attached_to() {
+fn statement_without_resource_applies_to_the_attached_resource() {
     let policy =
         r#"{"Statement": {"Effect": "Allow", "Principal": "*", "Action": "sqs:SendMessage"}}"#;
     assert_eq!(decided(policy, &json!({})).outcome, Outcome::Allow);
 }
 
-/// AWS's services accept such a statement. It names nobody, so it must not allow anybody anything.
+/// AWS's services accept such a statement. It names no principal, so it must not grant any access.
 #[test]
-fn a_statement_without_principal_allows_nobody_and_denies_everybody() {
+fn statement_without_principal_allows_no_caller_and_denies_all() {
     let policy = |effect: &str| {
         format!(
             r#"{{"Statement": [
@@ -147,9 +147,9 @@ fn a_statement_without_principal_allows_nobody_and_denies_everybody() {
     assert_eq!(denying.outcome, Outcome::Deny);
 }
 
-/// Variables are there from the later version on.
+/// Variables were introduced in version 2012-10-17.
 #[test]
-fn versions() {
+fn variables_require_the_2012_policy_version() {
     let policy = |version: &str| {
         format!(
             r#"{{{version}"Statement": [{{"Effect": "Allow", "Principal": "*", "Action": "*",
@@ -170,7 +170,7 @@ fn versions() {
 
 /// "Policy evaluation logic".
 #[test]
-fn what_denies_wins_and_the_reasons_are_told() {
+fn explicit_deny_wins_and_decision_explains_why() {
     let policy = r#"{
         "Version": "2012-10-17", "Id": "mine",
         "Statement": [
@@ -204,7 +204,7 @@ fn what_denies_wins_and_the_reasons_are_told() {
 
 /// The policy that lets a topic send to a queue, as SNS's guide has it.
 #[test]
-fn a_topic_may_send_to_a_queue() {
+fn queue_policy_allows_topic_to_send() {
     let policy = r#"{"Statement": [{
         "Effect": "Allow", "Principal": {"Service": "sns.amazonaws.com"}, "Action": "sqs:SendMessage",
         "Resource": "arn:aws:sqs:eu-west-1:111122223333:orders",
@@ -221,7 +221,7 @@ fn a_topic_may_send_to_a_queue() {
 }
 
 #[test]
-fn what_a_policy_looks_at() {
+fn policy_reports_the_condition_keys_it_depends_on() {
     let looks = |statement: Value| {
         let policy = policy_of(&statement);
         let policy = Policy::parse(&policy).expect("a policy");

@@ -1,4 +1,4 @@
-//! Access policies: the language, its conditions, what is refused, the page.
+//! Tests of access policies: elements, conditions, parse errors and the documented examples.
 
 mod authorize;
 mod conditions;

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::iam::support::outcome;
 
 #[test]
-fn what_is_decided() {
+fn documented_policy_examples_give_the_documented_decisions() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/operations/policies.md");
     let page = std::fs::read_to_string(&path).expect("docs/operations/policies.md can be read");
     let rows: Vec<Vec<&str>> = page
@@ -22,14 +22,14 @@ fn what_is_decided() {
     assert!(rows.len() > 15, "{} rows were found", rows.len());
     for row in rows {
         let [statement, request, wanted] = row[..] else {
-            panic!("{row:?} has other columns");
+            panic!("{row:?} has the wrong number of columns");
         };
         let json = |text: &str| -> Value { serde_json::from_str(text).expect(text) };
         let wanted = match wanted {
             "allowed" => Outcome::Allow,
             "denied" => Outcome::Deny,
             "no match" => Outcome::NoMatch,
-            other => panic!("{other} is no outcome"),
+            other => panic!("{other} is not an outcome"),
         };
         assert_eq!(outcome(&json(statement), &json(request)), wanted, "{row:?}");
     }

@@ -1,4 +1,4 @@
-//! What holds for every policy and request.
+//! Property tests of policy evaluation.
 
 use levada_policy::iam::{Outcome, Policy};
 use proptest::prelude::*;
@@ -110,7 +110,7 @@ proptest! {
 
     /// A policy's outcome follows from those of its single statements, in any order.
     #[test]
-    fn of_several_statements(
+    fn outcome_is_independent_of_statement_order(
         statements in prop::collection::vec(statement(), 1..6),
         request in request(),
     ) {
@@ -130,9 +130,9 @@ proptest! {
         prop_assert_eq!(decided(&document(&reversed), &request).outcome, wanted);
     }
 
-    /// Of an element and its opposite exactly one applies.
+    /// Exactly one of an element and its negation applies.
     #[test]
-    fn of_opposites(principal in principal(), action in action(), request in request()) {
+    fn exactly_one_of_element_and_its_negation_applies(principal in principal(), action in action(), request in request()) {
         for (name, opposite, value) in [
             ("Principal", "NotPrincipal", principal),
             ("Action", "NotAction", action),
@@ -143,7 +143,7 @@ proptest! {
             let others = outcome(&json!({ opposite: value }), &json!({
                 "caller": request["caller"], "action": request["action"],
             }));
-            // These policies are for actions of SQS unless they say otherwise: to another action neither applies.
+            // These policies default to SQS actions, so neither applies to another service's action.
             let sqs = request["action"].as_str().is_some_and(|action| action.starts_with("sqs"));
             if sqs || name == "Action" {
                 prop_assert_ne!(these, others, "{} {}", value, request);
@@ -152,7 +152,7 @@ proptest! {
     }
 
     #[test]
-    fn of_negated_operators(
+    fn negated_operator_gives_the_opposite_result(
         wanted in prop::collection::vec("[abA*?.0-9/]{0,4}", 1..4),
         value in "[abA*?.0-9/]{0,4}",
     ) {
@@ -172,14 +172,14 @@ proptest! {
     }
 
     #[test]
-    fn of_likeness(pattern in "[ab*?]{0,6}", text in "[ab]{0,6}") {
+    fn string_like_agrees_with_naive_matching(pattern in "[ab*?]{0,6}", text in "[ab]{0,6}") {
         let statement = json!({"Condition": {"StringLike": {"k": pattern}}});
         let found = outcome(&statement, &json!({"context": {"k": text}})) == Outcome::Allow;
         prop_assert_eq!(found, like(pattern.as_bytes(), text.as_bytes()));
     }
 
     #[test]
-    fn nothing_panics(
+    fn arbitrary_policy_text_never_panics(
         bytes in prop::collection::vec(any::<u8>(), 0..200),
         statement in statement(),
         request in request(),

@@ -1,4 +1,5 @@
-//! Texts that are no policies. The messages are Levada's own: each of AWS's services has one message for all of these.
+//! Tests the errors for invalid policies. The messages are Levada's, because each AWS service has a single message for
+//! all of them.
 
 use levada_policy::iam::{Policy, PolicyError};
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn documents() {
+fn invalid_documents_are_rejected() {
     let cases = [
         ("[]", "expected a JSON object"),
         ("{}", "Statement is missing or empty"),
@@ -43,7 +44,7 @@ fn documents() {
 }
 
 #[test]
-fn statements() {
+fn invalid_statements_are_rejected() {
     let with = |name: &str, value: Value| json!({ name: value });
     let cases = [
         (

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 /// The resource of requests that name none.
 pub(crate) const QUEUE: &str = "arn:aws:sqs:eu-west-1:111122223333:orders";
 
-/// A policy of one statement. What the statement leaves out is filled in: it allows everybody every action of SQS on
-/// every resource.
+/// Builds a policy with one statement. By default, the statement allows every principal every SQS action on every
+/// resource.
 pub(crate) fn policy_of(statement: &Value) -> String {
     let mut whole = json!({ "Effect": "Allow" });
     let given = statement.as_object().expect("a statement is an object");

@@ -87,7 +87,7 @@ fn conditions() -> impl Strategy<Value = Value> {
     prop::collection::vec(condition(), 1..4).prop_map(Value::Array)
 }
 
-/// Those that event patterns have, and filter policies do not.
+/// Generates the conditions that only event patterns support.
 fn event_condition() -> impl Strategy<Value = Value> {
     let texts = || prop::collection::vec(text(), 1..4);
     let parts = || {

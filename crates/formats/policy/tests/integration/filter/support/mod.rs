@@ -29,7 +29,7 @@ pub(crate) fn borrowed(attributes: &[Attribute]) -> Vec<FilterAttribute<'_>> {
 /// Attributes as the developer guide writes them: `{"store": {"Type": "String", "Value": "x"}}`.
 ///
 /// # Panics
-/// If the text is not that.
+/// If the text is not in that format.
 pub(crate) fn attributes(text: &str) -> Vec<Attribute> {
     let parsed: serde_json::Value = serde_json::from_str(text).expect(text);
     let object = parsed.as_object().expect(text);
@@ -47,10 +47,10 @@ pub(crate) fn attributes(text: &str) -> Vec<Attribute> {
         .collect()
 }
 
-/// Whether a policy lets a message pass, both as they are written.
+/// Whether a message matches a policy, both given as text.
 ///
 /// # Panics
-/// If one of them is not what it should be.
+/// If either text is invalid.
 pub(crate) fn passes(policy: &str, scope: FilterScope, message: &str) -> bool {
     let parsed =
         FilterPolicy::parse(policy, scope).unwrap_or_else(|error| panic!("{policy}: {error}"));

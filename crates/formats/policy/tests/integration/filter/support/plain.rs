@@ -62,7 +62,7 @@ fn value_ways(path: &str, value: &Value) -> Vec<Flat> {
     match value {
         Value::Object(object) => object_ways(path, false, object),
         Value::Array(elements) => {
-            // Single values are there whichever element is chosen.
+            // Scalar elements are included regardless of which element is chosen.
             let single: Flat = elements
                 .iter()
                 .filter(|element| !element.is_object() && !element.is_array())
@@ -124,7 +124,7 @@ fn meets_value(condition: &Value, value: &Value) -> bool {
         .expect("an expression has an operator");
     let text = value.as_str();
     match operand {
-        // Behind "anything-but": each of them is excluded.
+        // Inside "anything-but", each operand is excluded.
         Value::Array(operands) if !matches!(operator.as_str(), "numeric" | "anything-but") => {
             return operands
                 .iter()

@@ -1,4 +1,4 @@
-//! Pairs of elliptic curves: the same few lines for each of four libraries.
+//! Elliptic curve operations, dispatched to one library per curve.
 
 use p256::elliptic_curve::Generate as _;
 use rsa::pkcs8::{
@@ -21,7 +21,7 @@ pub enum Curve {
     K256,
 }
 
-/// `$done` with `$library` in the place of the curve's.
+/// Evaluates `$done` with `$library` bound to the crate for the curve.
 macro_rules! on {
     ($curve:expr, $library:ident => $done:expr) => {
         match $curve {
@@ -49,7 +49,7 @@ fn refused<E>(_: E) -> Refused {
     Refused
 }
 
-/// A new private key.
+/// Generates a private key.
 pub(crate) fn generate(curve: Curve) -> Result<Vec<u8>, Refused> {
     on!(curve, of => {
         let key = of::SecretKey::generate_from_rng(&mut rand::rng());
@@ -57,7 +57,7 @@ pub(crate) fn generate(curve: Curve) -> Result<Vec<u8>, Refused> {
     })
 }
 
-/// The public part of a private key.
+/// Derives the public key from a private key.
 pub(crate) fn public(curve: Curve, private: &[u8]) -> Result<Vec<u8>, Refused> {
     on!(curve, of => {
         let key = of::SecretKey::from_pkcs8_der(private).map_err(refused)?;
@@ -76,7 +76,7 @@ pub(crate) fn sign(curve: Curve, private: &[u8], digest: &[u8]) -> Result<Vec<u8
     })
 }
 
-/// Whether it is the signature of a digest.
+/// Verifies the signature of a digest.
 pub(crate) fn verify(
     curve: Curve,
     private: &[u8],
@@ -92,7 +92,7 @@ pub(crate) fn verify(
     })
 }
 
-/// What this key and another one's owner have in common, who has told his public part.
+/// Computes the ECDH shared secret from a private key and a peer's public key.
 pub(crate) fn agree(curve: Curve, private: &[u8], public: &[u8]) -> Result<Vec<u8>, Refused> {
     macro_rules! with {
         ($of:ident) => {{

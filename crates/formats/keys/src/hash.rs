@@ -1,17 +1,17 @@
-//! The digests that keys sign and codes are made with.
+//! The hash functions for signatures and HMAC.
 
 use sha2::{Digest as _, Sha224, Sha256, Sha384, Sha512};
 
 /// A hash function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hash {
-    /// 28 bytes.
+    /// SHA-224, with a 28-byte digest.
     Sha224,
-    /// 32 bytes.
+    /// SHA-256, with a 32-byte digest.
     Sha256,
-    /// 48 bytes.
+    /// SHA-384, with a 48-byte digest.
     Sha384,
-    /// 64 bytes.
+    /// SHA-512, with a 64-byte digest.
     Sha512,
 }
 

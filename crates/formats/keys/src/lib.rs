@@ -1,10 +1,10 @@
-//! Keys that are more than a secret to encrypt with: pairs of RSA and of four curves, and keys of codes (HMAC).
+//! Asymmetric keys (RSA and four elliptic curves) and HMAC keys.
 //!
-//! [`Pair`] signs, checks, encrypts, decrypts and agrees with another pair; [`Mac`] makes and checks codes. All are made at random
-//! and go in and out as bytes: PKCS#8 for private keys, SubjectPublicKeyInfo for public ones.
+//! [`Pair`] signs, verifies, encrypts, decrypts and performs key agreement. [`Mac`] computes and verifies HMACs. Keys
+//! are generated randomly and passed as bytes: PKCS#8 for private keys, SubjectPublicKeyInfo for public keys.
 //!
-//! This crate must not know who owns a key, who may use it or where it is kept. It has no I/O and no clock. RSA takes its time: some
-//! milliseconds for a signature, up to seconds for a new pair. Who calls it from a runtime does so on a thread that may block.
+//! This crate must not know about key ownership, permissions or storage. It has no I/O and no clock. RSA is slow: a
+//! signature takes milliseconds, and key generation can take seconds. Async callers must use a blocking thread.
 
 mod curves;
 mod hash;
@@ -20,7 +20,7 @@ pub use mac::Mac;
 pub use pair::{Kind, Pair, Scheme};
 pub use wrap::unwrapped;
 
-/// What a key cannot do. It tells nothing of why, which could tell something of the key.
+/// A cryptographic operation failed. The error has no details, because they could leak information about the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the cryptographic operation failed or is not supported by this key")]
 pub struct Refused;

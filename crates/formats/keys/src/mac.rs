@@ -1,4 +1,4 @@
-//! Codes that only who has the key can make, and check.
+//! HMAC generation and verification.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use rand::Rng as _;
@@ -6,13 +6,13 @@ use sha2::{Sha224, Sha256, Sha384, Sha512};
 
 use crate::{Hash, Refused};
 
-/// A key of codes. Its secret is as long as what its hash function makes.
+/// An HMAC key. Its secret is as long as the hash function's digest.
 pub struct Mac<'s> {
     hash: Hash,
     secret: &'s [u8],
 }
 
-/// `$made` for the function of a hash.
+/// Evaluates `$made` with the implementation of the given hash function.
 macro_rules! with_function {
     ($mac:expr, $message:expr, |$state:ident| $made:expr) => {{
         macro_rules! of {
@@ -33,7 +33,7 @@ macro_rules! with_function {
 }
 
 impl<'s> Mac<'s> {
-    /// Secret bytes for a new key.
+    /// Generates the secret for a new key.
     pub fn new_secret(hash: Hash) -> Vec<u8> {
         let mut secret = vec![0; hash.len()];
         rand::rng().fill_bytes(&mut secret);
@@ -45,10 +45,10 @@ impl<'s> Mac<'s> {
         Self { hash, secret }
     }
 
-    /// The code of a message.
+    /// Computes the HMAC of a message.
     ///
     /// # Errors
-    /// Never, with a secret of any length.
+    /// Never fails in practice, because HMAC accepts a secret of any length.
     pub fn make(&self, message: &[u8]) -> Result<Vec<u8>, Refused> {
         with_function!(self, message, |state| Ok(state
             .finalize()
@@ -56,10 +56,10 @@ impl<'s> Mac<'s> {
             .to_vec()))
     }
 
-    /// Whether this is the message's code, compared in constant time.
+    /// Verifies a message's HMAC in constant time.
     ///
     /// # Errors
-    /// It is not.
+    /// The HMAC does not match.
     pub fn check(&self, message: &[u8], code: &[u8]) -> Result<(), Refused> {
         with_function!(self, message, |state| state
             .verify_slice(code)

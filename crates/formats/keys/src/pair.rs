@@ -1,4 +1,4 @@
-//! A private key with its public part.
+//! RSA and elliptic curve key pairs.
 
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _, EncodePublicKey as _};
 use rsa::traits::PublicKeyParts as _;
@@ -9,16 +9,16 @@ use sha2::{Sha256, Sha384, Sha512};
 use crate::curves::{self, Curve};
 use crate::{Hash, Refused};
 
-/// What a pair is made of.
+/// The algorithm of a key pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// RSA with so many bits: 2,048 to 4,096. A pair that is there can be of any size with 0.
+    /// RSA with a modulus of this many bits, from 2,048 to 4,096. For an existing key, 0 accepts any size.
     Rsa(usize),
-    /// A point of a curve.
+    /// An elliptic curve key.
     Curve(Curve),
 }
 
-/// How a digest is signed.
+/// A signature scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     /// RSASSA-PKCS1-v1_5.
@@ -41,10 +41,10 @@ fn refused<E>(_: E) -> Refused {
 }
 
 impl<'p> Pair<'p> {
-    /// A new private key.
+    /// Generates a private key.
     ///
     /// # Errors
-    /// The system has no random bytes.
+    /// The system's random number generator failed.
     pub fn generate(kind: Kind) -> Result<Vec<u8>, Refused> {
         match kind {
             Kind::Rsa(bits) => {
@@ -55,7 +55,7 @@ impl<'p> Pair<'p> {
         }
     }
 
-    /// The pair of a private key.
+    /// Wraps an existing private key.
     pub const fn new(kind: Kind, private: &'p [u8]) -> Self {
         Self { kind, private }
     }
@@ -72,15 +72,15 @@ impl<'p> Pair<'p> {
         }
     }
 
-    /// Bytes of what the pair of RSA encrypts and signs.
+    /// The length of the RSA modulus in bytes, which is also that of ciphertexts and signatures.
     pub(crate) fn modulus_len(&self) -> Result<usize, Refused> {
         Ok(self.rsa()?.size())
     }
 
-    /// The public part, as everybody may know it.
+    /// Derives the public key.
     ///
     /// # Errors
-    /// The private key is none of this kind.
+    /// The private key is not a valid key of this kind.
     pub fn public(&self) -> Result<Vec<u8>, Refused> {
         match self.kind {
             Kind::Rsa(_) => {
@@ -94,7 +94,7 @@ impl<'p> Pair<'p> {
     /// Signs a digest.
     ///
     /// # Errors
-    /// The digest is not of this length, or the key of another kind.
+    /// The digest has the wrong length, or the scheme does not match the key.
     pub fn sign(&self, scheme: Scheme, hash: Hash, digest: &[u8]) -> Result<Vec<u8>, Refused> {
         let signature = match (self.kind, scheme, hash) {
             (Kind::Curve(curve), Scheme::Ecdsa, _) => {
@@ -111,10 +111,10 @@ impl<'p> Pair<'p> {
         signature.map_err(refused)
     }
 
-    /// Whether this is a signature of the digest.
+    /// Verifies the signature of a digest.
     ///
     /// # Errors
-    /// It is not.
+    /// The signature is invalid.
     pub fn verify(
         &self,
         scheme: Scheme,
@@ -144,10 +144,10 @@ impl<'p> Pair<'p> {
         verified.map_err(refused)
     }
 
-    /// Encrypts for the key's owner by RSA-OAEP, with SHA-1 or SHA-256.
+    /// Encrypts with RSA-OAEP, using SHA-1 or SHA-256.
     ///
     /// # Errors
-    /// The text is too long, or the key no RSA key.
+    /// The plaintext is too long, or the key is not an RSA key.
     pub fn encrypt(&self, with_sha1: bool, text: &[u8]) -> Result<Vec<u8>, Refused> {
         let key = self.rsa()?.to_public_key();
         let sealed = if with_sha1 {
@@ -158,10 +158,10 @@ impl<'p> Pair<'p> {
         sealed.map_err(refused)
     }
 
-    /// Decrypts what was encrypted for the key's owner.
+    /// Decrypts an RSA-OAEP ciphertext.
     ///
     /// # Errors
-    /// It was not.
+    /// The ciphertext is invalid for this key.
     pub fn decrypt(&self, with_sha1: bool, sealed: &[u8]) -> Result<Vec<u8>, Refused> {
         let key = self.rsa()?;
         let text = if with_sha1 {
@@ -172,10 +172,10 @@ impl<'p> Pair<'p> {
         text.map_err(refused)
     }
 
-    /// The secret that this pair has in common with who has told this public key (ECDH): one coordinate, not hashed.
+    /// Computes the ECDH shared secret with a peer's public key. The result is the raw x-coordinate, not hashed.
     ///
     /// # Errors
-    /// The public key is of another kind, or none.
+    /// The public key is invalid, or is on another curve.
     pub fn agree(&self, public: &[u8]) -> Result<Vec<u8>, Refused> {
         match self.kind {
             Kind::Curve(curve) => curves::agree(curve, self.private, public),

@@ -1,4 +1,4 @@
-//! What one key has made is checked by the same key, and by no other. `tests/clients` has other programs check it.
+//! Checks that the output of a key verifies only with the same key. `tests/clients` verifies it with other programs.
 
 use crate::{Curve, Hash, Kind, Mac, Pair, Refused, Scheme};
 
@@ -10,7 +10,7 @@ const CURVES: [(Curve, Hash); 4] = [
 ];
 
 #[test]
-fn a_curve_signs_and_agrees() {
+fn curve_keys_sign_and_derive_shared_secrets() {
     for (curve, hash) in CURVES {
         let kind = Kind::Curve(curve);
         let (mine, yours) = (Pair::generate(kind).unwrap(), Pair::generate(kind).unwrap());
@@ -60,7 +60,7 @@ fn rsa_signs_and_encrypts() {
 }
 
 #[test]
-fn a_code_is_its_messages_alone() {
+fn hmac_verifies_only_the_original_message() {
     for hash in [Hash::Sha224, Hash::Sha256, Hash::Sha384, Hash::Sha512] {
         let secret = Mac::new_secret(hash);
         let mac = Mac::new(hash, &secret);

@@ -1,14 +1,14 @@
-//! Keys that are too long for RSA: it encrypts a key of AES, and that one the rest (RFC 5649).
+//! Unwraps key material that is too long for RSA alone: RSA encrypts an AES key, which wraps the material (RFC 5649).
 
 use aes_kw::KwpAes256;
 use aes_kw::cipher::KeyInit as _;
 
 use crate::{Pair, Refused};
 
-/// What was wrapped for a pair: first the key of AES, then what it has wrapped.
+/// Unwraps key material. `wrapped` is the RSA-encrypted AES key, followed by the AES-wrapped material.
 ///
 /// # Errors
-/// It was not.
+/// The input is malformed, or was wrapped for another key pair.
 pub fn unwrapped(pair: &Pair<'_>, with_sha1: bool, wrapped: &[u8]) -> Result<Vec<u8>, Refused> {
     let len = pair.modulus_len()?;
     let (key, rest) = wrapped.split_at_checked(len).ok_or(Refused)?;

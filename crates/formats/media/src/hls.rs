@@ -1,10 +1,10 @@
-//! The playlists of HTTP Live Streaming: which segments there are, and how they follow each other.
+//! HTTP Live Streaming (HLS) playlists.
 
 use std::fmt::Write as _;
 
 use crate::mp4::Codecs;
 
-/// The first playlist that a player loads. It names one other, and what the player must be able to decode.
+/// Builds the master playlist, which names the media playlist and the required codecs.
 pub fn master_playlist(codecs: &Codecs, bits_per_second: u64, media_playlist: &str) -> String {
     let mut text = format!(
         "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-INDEPENDENT-SEGMENTS\n#EXT-X-STREAM-INF:BANDWIDTH={bits_per_second},CODECS=\"{}\"",
@@ -20,33 +20,34 @@ pub fn master_playlist(codecs: &Codecs, bits_per_second: u64, media_playlist: &s
 /// A media segment in a playlist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Segment {
-    /// Where it is.
+    /// The segment's URI.
     pub uri: String,
-    /// Where the init segment is that it needs.
+    /// The URI of the segment's initialization segment.
     pub init_uri: String,
-    /// How long it plays.
+    /// The segment's duration.
     pub duration_ms: u64,
-    /// Whether its time does not go on from the one before it. Where the init segment changes, that is so anyway.
+    /// Whether there is a timestamp discontinuity before the segment. A new initialization segment always implies one.
     pub is_discontinuous: bool,
-    /// What the clock showed when it began, written as `2026-01-31T23:59:59.999Z`, if players are to know it.
+    /// The wall-clock start time for `EXT-X-PROGRAM-DATE-TIME`, such as `2026-01-31T23:59:59.999Z`, if it is to be
+    /// included.
     pub began_at: Option<String>,
 }
 
 /// A playlist of segments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MediaPlaylist {
-    /// The number of its first segment. A segment keeps its number while the playlist moves on.
+    /// The media sequence number of the first segment. A segment's number does not change as the playlist advances.
     pub first_number: u64,
-    /// How many discontinuities were before that segment.
+    /// The number of discontinuities before the first segment.
     pub discontinuities_before: u64,
     /// Whether no more segments will come.
     pub has_ended: bool,
-    /// In order.
+    /// The segments, in playback order.
     pub segments: Vec<Segment>,
 }
 
 impl MediaPlaylist {
-    /// The text that a player loads.
+    /// Formats the playlist.
     pub fn text(&self) -> String {
         let longest_ms = self
             .segments
@@ -71,7 +72,7 @@ impl MediaPlaylist {
         let mut init_uri = None;
         for segment in &self.segments {
             let new_init = init_uri != Some(&segment.init_uri);
-            // Before the first one nothing was.
+            // The first segment never has a discontinuity tag.
             if init_uri.is_some() && (new_init || segment.is_discontinuous) {
                 text += "#EXT-X-DISCONTINUITY\n";
             }
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_playlist_says_where_time_and_tracks_change() {
+    fn playlist_marks_discontinuities_and_track_changes() {
         let segment = |number: u64, init: &str, is_discontinuous| Segment {
             uri: format!("{number}.mp4"),
             init_uri: init.to_owned(),

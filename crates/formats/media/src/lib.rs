@@ -1,10 +1,10 @@
-//! Video and sound in the formats that cameras send and players want. Nothing is encoded anew.
+//! Converts video and audio between the container formats of cameras and players, without transcoding.
 //!
-//! [`matroska`]: what producers send, cut into fragments while it comes, and what is read of a stored one. [`mp4`]: the same
-//! frames for players, in segments or as one file. [`hls`]: the playlists that name segments.
+//! [`matroska`] splits a producer's stream into fragments as it arrives, and parses stored fragments. [`mp4`]
+//! repackages the frames as segments or as one file. [`hls`] builds the playlists for segments.
 //!
-//! This crate must not know where fragments are kept, who asks for them or what time it is: it has no I/O and no clock.
-//! All that it reads came from outside, so it never panics, and it allocates no more than some multiple of what it was given.
+//! This crate must not know about storage, callers or time: it has no I/O and no clock. All input is untrusted, so the
+//! crate never panics, and its allocations are proportional to the input size.
 
 pub mod hls;
 pub mod matroska;

@@ -1,7 +1,8 @@
-//! Matroska: what producers send with PutMedia, and what consumers read with GetMedia.
+//! Matroska, the container format of PutMedia and GetMedia.
 //!
-//! [`Splitter`] cuts a body into a header and its fragments while it comes. To give a fragment back as GetMedia does, write the
-//! header, [`tags`], the fragment's bytes, and [`tags`] again: each is a whole stream, and so are many behind one another.
+//! [`Splitter`] incrementally splits a body into a header and fragments. To return a fragment as GetMedia does, write
+//! the header, [`tags`], the fragment's bytes and [`tags`] again. The result is a valid stream, and so is a
+//! concatenation of several.
 
 mod cluster;
 mod ebml;
@@ -21,7 +22,7 @@ pub use tags::{
     PRODUCER_TIMESTAMP, SERVER_TIMESTAMP, tags,
 };
 
-/// Bytes that are not Matroska, or none that is read here.
+/// The input is not valid Matroska, or uses an unsupported feature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unreadable(&'static str);

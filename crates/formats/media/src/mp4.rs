@@ -1,7 +1,7 @@
-//! MP4: what players and browsers want. Frames are taken over as they are.
+//! Repackages frames as MP4 for players and browsers, without modifying them.
 //!
-//! [`Codecs`] says how the tracks of a stream are written in MP4. [`init_segment`] and [`media_segment`] are for players that load a
-//! stream piece by piece; [`Clip`] makes one file of many fragments.
+//! [`Codecs`] maps a stream's tracks to MP4. [`init_segment`] and [`media_segment`] produce fragmented MP4 for
+//! streaming, and [`Clip`] combines many fragments into one file.
 
 mod boxes;
 mod clip;
@@ -19,13 +19,13 @@ use crate::matroska::Unreadable;
 /// Why a stream cannot be played as MP4.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unplayable {
-    /// Neither pictures nor sound are in a format that is known here.
+    /// No video or audio track has a supported codec.
     #[error("the stream has no H.264, H.265 or AAC track; found: {0}")]
     Codec(String),
-    /// The header has nothing for the decoder.
+    /// A track has no codec private data.
     #[error("track {0} has no codec private data")]
     NoCodecPrivate(u64),
-    /// What the header has for the decoder is something else.
+    /// A track's codec private data is invalid.
     #[error("the codec private data of track {0} is invalid for its codec")]
     CodecPrivate(u64),
     /// The fragment is damaged.
@@ -42,7 +42,7 @@ mod tests {
     use crate::matroska::made::{content, element, header};
     use crate::matroska::{Header, frames};
 
-    /// Everything that is made of a stored fragment.
+    /// Builds every MP4 output for a stored fragment.
     fn play(header: &[u8], fragment: &Bytes, at_ms: u64) -> Result<usize, Unplayable> {
         let header = Header::parse(header)?;
         let codecs = Codecs::of(&header)?;
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_and_a_fragment_can_be_played() {
+    fn header_and_fragment_convert_to_mp4() {
         assert!(play(&header(), &cluster().into(), 0).is_ok());
     }
 
@@ -70,7 +70,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(2000))]
 
         #[test]
-        fn damage_is_survived(
+        fn corrupt_input_never_panics(
             changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..5),
             in_header: bool,
             at_ms: u64,

@@ -1,4 +1,4 @@
-//! Streams that ffmpeg makes, through all formats here, and back into ffmpeg: each frame must come out as it went in.
+//! Converts streams from ffmpeg to every output format, and checks that ffmpeg decodes the same frames from each.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,14 +9,14 @@ use levada_media::matroska::{
 };
 use levada_media::mp4::{Clip, Codecs, init_segment, media_segment};
 
-/// Four seconds of a moving picture.
+/// Four seconds of video.
 const PICTURE: &[&str] = &[
     "-f",
     "lavfi",
     "-i",
     "testsrc=size=320x240:rate=25:duration=4",
 ];
-/// As long, of a tone.
+/// Four seconds of a tone.
 const SOUND: &[&str] = &[
     "-f",
     "lavfi",
@@ -25,7 +25,7 @@ const SOUND: &[&str] = &[
     "-c:a",
     "aac",
 ];
-/// When the stream is said to have begun, in milliseconds since 1970.
+/// The simulated start time of the stream, in milliseconds since 1970.
 const BEGAN_AT_MS: u64 = 1_797_610_366_958;
 
 fn ffmpeg(program: &str, arguments: &[&str]) -> String {
@@ -33,13 +33,13 @@ fn ffmpeg(program: &str, arguments: &[&str]) -> String {
     command.args(["-v", "error"]).args(arguments);
     let output = command
         .output()
-        .unwrap_or_else(|error| panic!("{program}, of Debian's package ffmpeg: {error}"));
+        .unwrap_or_else(|error| panic!("failed to run {program} (Debian package ffmpeg): {error}"));
     let problems = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{command:?}: {problems}");
     String::from_utf8(output.stdout).expect("text")
 }
 
-/// What each frame looks and sounds like, by track, in the order in which they are shown.
+/// The digest of each decoded frame, by track and in presentation order.
 fn frame_digests(file: &Path) -> Vec<Vec<String>> {
     let file = file.to_str().expect("a path");
     let tracks = ffmpeg(
@@ -48,7 +48,7 @@ fn frame_digests(file: &Path) -> Vec<Vec<String>> {
     );
     let digests = |track: &str| -> Vec<String> {
         let map = format!("0:{track}");
-        // Without filling gaps: a frame more would be one that was not sent.
+        // Do not fill gaps, because that would add frames that were never sent.
         let text = ffmpeg(
             "ffmpeg",
             &[
@@ -83,7 +83,7 @@ struct Fragment {
     frames: Vec<Frame>,
 }
 
-/// As a camera's stream is taken in.
+/// Splits a file as PutMedia splits a camera's stream.
 fn take_in(file: &Path) -> (Bytes, Vec<Fragment>) {
     let mut splitter = Splitter::new(50 << 20);
     let mut pieces = Vec::new();
@@ -94,7 +94,7 @@ fn take_in(file: &Path) -> (Bytes, Vec<Fragment>) {
                 .expect("a stream"),
         );
     }
-    pieces.extend(splitter.finish().expect("its end"));
+    pieces.extend(splitter.finish().expect("a complete stream"));
     let (mut header, mut fragments, mut data) = (Bytes::new(), Vec::new(), Vec::new());
     let mut at_ms = 0;
     for piece in pieces {
@@ -219,7 +219,7 @@ fn check(name: &str, inputs: &[&str], codecs: &str) {
 }
 
 #[test]
-fn h264() {
+fn h264_frames_survive_conversion() {
     check(
         "h264",
         &[PICTURE, &["-c:v", "libx264", "-bf", "0"]].concat(),
@@ -228,7 +228,7 @@ fn h264() {
 }
 
 #[test]
-fn h264_with_frames_that_refer_to_later_ones_and_sound() {
+fn h264_with_b_frames_and_audio_survives_conversion() {
     check(
         "h264-b",
         &[
@@ -242,7 +242,7 @@ fn h264_with_frames_that_refer_to_later_ones_and_sound() {
 }
 
 #[test]
-fn h265_with_sound() {
+fn h265_with_audio_survives_conversion() {
     let encoder = [
         "-c:v",
         "libx265",

@@ -50,7 +50,7 @@ pub(crate) fn cbor(body: &[u8]) -> Result<Value, AwsError> {
     cbor::from_slice(body).map(|Limited(value)| value)
 }
 
-/// For stored data, which must always open: there is no memory limit.
+/// For stored data, which must always be readable, so there is no memory limit.
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(parser: D) -> Result<Self, D::Error> {
         document(parser, usize::MAX)

@@ -99,7 +99,7 @@ fn parameter_wording_reports_the_first_violation() {
 }
 
 #[test]
-fn wrong_types_are_refused() {
+fn wrong_types_are_rejected() {
     let wrong = json!({
         "Name": 1, "Count": 1.5, "Enabled": "true", "Ratio": "1", "Data": "?", "Time": "noon",
         "Aliases": [null], "Weights": [], "Main": "a", "Parts": {}, "Network": false,
@@ -337,7 +337,7 @@ proptest! {
     }
 
     #[test]
-    fn a_request_member_is_kept_or_refused_and_any_row_opens(value in any_json()) {
+    fn request_member_is_preserved_or_rejected_and_any_stored_row_decodes(value in any_json()) {
         for member in ["Name", "Count", "Enabled", "Ratio", "Data", "Time", "Aliases", "Weights", "Main", "Parts"] {
             let row = stored(json!({"Name": "a", member: value}));
             match put_with(member, value.clone()) {

@@ -6,29 +6,31 @@ use super::Unreadable;
 use super::ebml::{Elements, Malformed, id, number, unsigned};
 use super::header::Header;
 
-/// What three tracks can have in ten seconds, many times over. A frame here takes more memory than the smallest one in a stream.
+/// Far more frames than three tracks produce in ten seconds. The limit is needed because a parsed frame can be larger
+/// than its encoding.
 const FRAMES_MAX: usize = 50_000;
 
 /// A frame of a fragment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// The place of its track in the header.
+    /// The index of the frame's track in the header.
     pub track: usize,
-    /// When it is shown, from the fragment's timecode on, in nanoseconds. None if it was laced: it follows the one before.
+    /// The presentation time relative to the fragment's timecode, in nanoseconds. `None` for a laced frame that follows
+    /// the previous one.
     pub at_ns: Option<i64>,
-    /// How long it is shown, in nanoseconds, if the stream says it.
+    /// The duration in nanoseconds, if the stream specifies it.
     pub lasts_ns: Option<u64>,
-    /// Whether it needs none before it.
+    /// Whether this is a keyframe.
     pub is_key: bool,
-    /// As the encoder gave it.
+    /// The encoded frame.
     pub data: Bytes,
 }
 
-/// The frames of a fragment whose data is whole, in their order in the stream. They share their bytes with it.
+/// Parses the frames of a complete fragment, in stream order. The frames are slices of `fragment`.
 pub fn frames(header: &Header, fragment: &Bytes) -> Result<Vec<Frame>, Unreadable> {
     let mut frames = Vec::new();
     for element in Elements(fragment) {
-        // Tags may stand before it.
+        // Tags may precede the Cluster.
         let (id::CLUSTER, cluster) = element? else {
             continue;
         };
@@ -43,7 +45,7 @@ pub fn frames(header: &Header, fragment: &Bytes) -> Result<Vec<Frame>, Unreadabl
     Ok(frames)
 }
 
-/// What a BlockGroup says of its block.
+/// The properties that a BlockGroup specifies for its block.
 struct Group {
     lasts_ns: Option<u64>,
     is_key: bool,
@@ -114,13 +116,13 @@ fn block(
     Ok(())
 }
 
-/// The frames of a block, which says by two bits how they are laced.
+/// Splits a block into frames according to its two lacing bits.
 fn laced(lacing: u8, content: &[u8]) -> Result<Vec<&[u8]>, Malformed> {
     if lacing == 0 {
         return Ok(vec![content]);
     }
     let (more, mut content) = content.split_first().ok_or(Malformed)?;
-    // The last one has what the others leave.
+    // The last frame's size is the remainder of the block.
     let more = usize::from(*more);
     let mut sizes = Vec::with_capacity(more);
     match lacing {
@@ -150,7 +152,7 @@ fn laced(lacing: u8, content: &[u8]) -> Result<Vec<&[u8]>, Malformed> {
                 let (value, bytes) = number(content)?.ok_or(Malformed)?;
                 content = &content[bytes..];
                 let value = i64::try_from(value).map_err(|_| Malformed)?;
-                // Each but the first says how it differs from the one before.
+                // Every size after the first is a difference from the previous one.
                 let middle = if place == 0 {
                     0
                 } else {
@@ -176,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_way_of_lacing_gives_the_frames() {
+    fn all_lacing_modes_yield_the_same_frames() {
         let frames = [&[1; 300][..], &[2; 200], &[3; 7]];
         let data = frames.concat();
         let xiph = [&[2, 255, 45, 200][..], &data].concat();

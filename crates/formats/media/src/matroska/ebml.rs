@@ -1,6 +1,6 @@
-//! EBML, the binary tree that Matroska is written in: an id, a size, and that many bytes or that many elements.
+//! EBML, the binary format of Matroska. An element has an ID, a size, and either data or child elements.
 
-/// The elements that are looked at, by their ids with the marker in front.
+/// The IDs of the elements that are parsed, including their length markers.
 pub(super) mod id {
     pub(crate) const EBML: u32 = 0x1A45_DFA3;
     pub(crate) const SEGMENT: u32 = 0x1853_8067;
@@ -38,24 +38,24 @@ pub(super) mod id {
     pub(crate) const ATTACHMENTS: u32 = 0x1941_A469;
 }
 
-/// The longest head of an element: an id of 4 bytes and a size of 8.
+/// The maximum size of an element header: a 4-byte ID and an 8-byte size.
 pub(super) const HEAD_BYTES_MAX: usize = 12;
 
-/// Bytes that are no EBML.
+/// The input is not valid EBML.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Malformed;
 
-/// What stands before an element's content.
+/// The header of an element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) id: u32,
-    /// Of the content; none if only what follows tells where it ends.
+    /// The content size, or `None` if it is unknown.
     pub(super) size: Option<u64>,
-    /// Of the head itself.
+    /// The size of this header.
     pub(super) bytes: usize,
 }
 
-/// The head at the front of `bytes`; none if it goes on behind their end.
+/// Parses the element header at the start of `bytes`. Returns `None` if it is incomplete.
 pub(super) fn head(bytes: &[u8]) -> Result<Option<Head>, Malformed> {
     let Some(first) = bytes.first() else {
         return Ok(None);
@@ -79,7 +79,7 @@ pub(super) fn head(bytes: &[u8]) -> Result<Option<Head>, Malformed> {
     }))
 }
 
-/// A number of variable length at the front of `bytes`, and its length; none if it goes on behind their end.
+/// Parses a variable-length integer, and returns its value and length. Returns `None` if it is incomplete.
 pub(super) fn number(bytes: &[u8]) -> Result<Option<(u64, usize)>, Malformed> {
     let Some(first) = bytes.first() else {
         return Ok(None);
@@ -98,7 +98,7 @@ pub(super) fn number(bytes: &[u8]) -> Result<Option<(u64, usize)>, Malformed> {
     Ok(Some((value, length)))
 }
 
-/// The content of an unsigned integer.
+/// Parses the content of an unsigned integer element.
 pub(super) fn unsigned(content: &[u8]) -> Result<u64, Malformed> {
     if content.len() > 8 {
         return Err(Malformed);
@@ -108,7 +108,7 @@ pub(super) fn unsigned(content: &[u8]) -> Result<u64, Malformed> {
         .fold(0, |value, byte| value << 8 | u64::from(*byte)))
 }
 
-/// The content of a fraction.
+/// Parses the content of a float element.
 pub(super) fn float(content: &[u8]) -> Result<f64, Malformed> {
     match *content {
         [] => Ok(0.0),
@@ -118,7 +118,7 @@ pub(super) fn float(content: &[u8]) -> Result<f64, Malformed> {
     }
 }
 
-/// The elements that stand in `bytes` one behind the other. Ends after the first that does not fit.
+/// Iterates over consecutive elements. Stops after the first truncated one.
 pub(super) struct Elements<'a>(pub(super) &'a [u8]);
 
 impl<'a> Iterator for Elements<'a> {
@@ -133,7 +133,7 @@ impl<'a> Iterator for Elements<'a> {
             return Some(Err(Malformed));
         };
         let rest = &bytes[head.bytes..];
-        // Without a size it reaches to the end of what holds it.
+        // An element of unknown size extends to the end of its parent.
         let size = head
             .size
             .map_or(Some(rest.len()), |size| usize::try_from(size).ok());
@@ -152,7 +152,7 @@ pub(super) fn put(out: &mut Vec<u8>, id: u32, content: &[u8]) {
     let bytes = id.to_be_bytes();
     out.extend_from_slice(&bytes[id.leading_zeros() as usize / 8..]);
     let size = content.len() as u64;
-    // The shortest length whose largest value is not this one: that means unknown.
+    // Use the shortest length at which the size is not all ones, which would mean "unknown".
     let length = (1..8)
         .find(|length| size < (1 << (7 * length)) - 1)
         .unwrap_or(8);
@@ -169,7 +169,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(content in proptest::collection::vec(any::<u8>(), 0..40_000)) {
+        fn written_element_round_trips(content in proptest::collection::vec(any::<u8>(), 0..40_000)) {
             let mut out = Vec::new();
             for id in [id::EBML, id::TIMESTAMP_SCALE, id::TAG, id::BLOCK] {
                 put(&mut out, id, &content);
@@ -182,13 +182,13 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_end(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn parsing_arbitrary_bytes_terminates(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             prop_assert!(Elements(&bytes).count() <= bytes.len());
         }
     }
 
     #[test]
-    fn an_unknown_size_is_none() {
+    fn unknown_size_is_parsed_as_none() {
         let head = head(&[
             0x1F, 0x43, 0xB6, 0x75, 0x01, 255, 255, 255, 255, 255, 255, 255,
         ]);

@@ -1,4 +1,4 @@
-//! What the splitter knows of the cluster that is coming: how much of it is left, and what its frames say.
+//! The splitter's state for the cluster that is being received: its remaining size and the timing of its frames.
 
 use bytes::Bytes;
 
@@ -6,59 +6,59 @@ use super::ebml::{Head, id};
 use super::header::Track;
 use super::splitter::SplitError;
 
-/// What AWS takes from the first frame of a fragment to its last.
+/// AWS's limit on the time between the first and last frame of a fragment.
 pub(super) const SPAN_MS_MAX: u64 = 10_000;
 
 /// A block's frames; more than one if they are laced.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Frame {
-    /// After the cluster's time.
+    /// The timestamp relative to the cluster's.
     pub(super) ticks: i16,
     pub(super) key: bool,
     pub(super) count: u32,
 }
 
-/// A BlockGroup whose elements are coming.
+/// A BlockGroup that is being received.
 #[derive(Debug, Default)]
 struct Group {
     left: u64,
-    /// With the place of its track.
+    /// The group's frame and its track index.
     frame: Option<(Frame, usize)>,
     lasts_ticks: Option<u64>,
-    /// Its frame needs another one.
+    /// Whether the frame references another frame.
     refers: bool,
 }
 
-/// The frames of one track.
+/// The time range of one track's frames.
 #[derive(Debug, Clone, Copy)]
 struct Span {
     first: i16,
     last: i16,
-    /// Blocks before the last.
+    /// The number of blocks, excluding the last.
     steps: u32,
     last_frames: u32,
     last_ticks: Option<u64>,
 }
 
-/// A cluster that is coming.
+/// A cluster that is being received.
 #[derive(Debug)]
 pub(super) struct Fragment {
-    /// Of the cluster's content; none if it has no size.
+    /// The remaining content bytes, or `None` if the size is unknown.
     left: Option<u64>,
     group: Option<Group>,
-    /// What came before the first frame; none behind it.
+    /// The bytes before the first frame. `None` once that frame has arrived.
     lead: Option<Vec<u8>>,
     bytes: usize,
     timecode_ms: Option<u64>,
     scale_ns: u64,
-    /// By the place of the track.
+    /// Indexed by track.
     spans: Vec<Option<Span>>,
     key_first: Vec<bool>,
     frames: u32,
 }
 
 impl Fragment {
-    /// Begins behind `lead`: tags, and the cluster's own head.
+    /// Starts a fragment. `lead` contains the preceding tags and the cluster's header.
     pub(super) fn new(head: Head, lead: Vec<u8>, tracks: usize) -> Self {
         Self {
             left: head.size,
@@ -73,7 +73,8 @@ impl Fragment {
         }
     }
 
-    /// Whether an element with this id is the cluster's. One without a size ends where something else begins.
+    /// Whether an element with this ID belongs to the cluster. A cluster of unknown size ends at the first element that
+    /// does not.
     pub(super) fn holds(&self, id: u32) -> bool {
         self.left.is_some()
             || self.group.is_some()
@@ -92,7 +93,7 @@ impl Fragment {
             )
     }
 
-    /// An element begins.
+    /// Handles the start of a child element.
     pub(super) fn enter(&mut self, head: &Head, size: u64) -> Result<(), SplitError> {
         let damaged = SplitError::Malformed("an element is larger than its parent element");
         let whole = size.checked_add(head.bytes as u64).ok_or(damaged.clone())?;
@@ -118,7 +119,7 @@ impl Fragment {
         Ok(())
     }
 
-    /// Called between elements: whether the last one has ended the cluster.
+    /// Whether the previous element ended the cluster. Call this between elements.
     pub(super) fn at_end(&mut self) -> bool {
         if let Some(group) = self.group.take_if(|group| group.left == 0)
             && let Some((mut frame, track)) = group.frame
@@ -129,10 +130,10 @@ impl Fragment {
         self.group.is_none() && self.left == Some(0)
     }
 
-    /// The cluster's own time, which this gives back in milliseconds.
+    /// Sets the cluster's timestamp, and returns it in milliseconds.
     pub(super) fn set_time(&mut self, ticks: u64, scale_ns: u64) -> Result<u64, SplitError> {
         let ms = u128::from(ticks) * u128::from(scale_ns) / 1_000_000;
-        // AWS's acknowledgements have it as a signed number.
+        // AWS's acknowledgements contain the timestamp as a signed number.
         let ms = u64::try_from(ms)
             .ok()
             .filter(|ms| i64::try_from(*ms).is_ok())
@@ -147,7 +148,8 @@ impl Fragment {
         Ok(ms)
     }
 
-    /// A block begins. The first one gives the cluster's time and all that came before.
+    /// Handles the start of a block. For the first block, returns the cluster's timestamp and the buffered leading
+    /// bytes.
     pub(super) fn frame(
         &mut self,
         frame: Frame,
@@ -179,27 +181,27 @@ impl Fragment {
         Ok(self.lead.take().map(|lead| (timecode_ms, lead.into())))
     }
 
-    /// The group's frame is shown for so long.
+    /// Sets the duration of the current group's frame.
     pub(super) fn frame_lasts(&mut self, ticks: u64) {
         if let Some(group) = &mut self.group {
             group.lasts_ticks = Some(ticks);
         }
     }
 
-    /// The group's frame needs another one. This stands before or behind its block.
+    /// Records that the current group's frame references another. The reference may precede or follow the block.
     pub(super) fn frame_refers(&mut self) {
         if let Some(group) = &mut self.group {
             group.refers = true;
         }
     }
 
-    /// Counts bytes, and says whether so many may be.
+    /// Adds to the fragment's size, and returns whether it is within `bytes_max`.
     pub(super) fn count(&mut self, bytes: usize, bytes_max: usize) -> bool {
         self.bytes = self.bytes.saturating_add(bytes);
         self.bytes <= bytes_max
     }
 
-    /// Keeps bytes that came before the first frame, and says whether they are such.
+    /// Buffers the bytes if the first frame has not arrived yet, and returns whether it did so.
     pub(super) fn lead(&mut self, bytes_max: usize, bytes: &Bytes) -> Result<bool, SplitError> {
         let Some(lead) = &mut self.lead else {
             return Ok(false);
@@ -213,7 +215,8 @@ impl Fragment {
         Ok(true)
     }
 
-    /// Its duration in milliseconds, whether its video begins with a key frame, and its frames; none if it has no frame.
+    /// Returns the duration in milliseconds, whether the video starts with a keyframe, and the frame count. Returns
+    /// `None` if there are no frames.
     pub(super) fn end(self, tracks: &[Track]) -> Result<Option<(u64, bool, u32)>, SplitError> {
         if self.group.is_some() || self.left.is_some_and(|left| left > 0) {
             return Err(SplitError::Truncated);

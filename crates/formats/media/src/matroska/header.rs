@@ -1,28 +1,28 @@
-//! What a stream says of itself before its first cluster.
+//! The stream metadata that precedes the first cluster.
 
 use bytes::Bytes;
 
 use super::Unreadable;
 use super::ebml::{Elements, Malformed, float, id, unsigned};
 
-/// Nanoseconds of a tick if the stream names no other.
+/// The default timestamp scale, in nanoseconds per tick.
 pub(super) const SCALE_DEFAULT_NS: u64 = 1_000_000;
 
-/// What a track holds.
+/// The type of a track.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
-    /// Pictures.
+    /// A video track.
     Video {
-        /// In pixels.
+        /// The width in pixels.
         width: u32,
-        /// In pixels.
+        /// The height in pixels.
         height: u32,
     },
-    /// Sound.
+    /// An audio track.
     Audio {
-        /// Samples a second.
+        /// Samples per second.
         rate: f64,
-        /// Of each sample.
+        /// The number of channels.
         channels: u32,
     },
     /// Subtitles and the like.
@@ -32,22 +32,22 @@ pub enum Kind {
 /// A track of a stream.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Track {
-    /// By which blocks name it.
+    /// The number by which blocks refer to the track.
     pub number: u64,
-    /// Pictures or sound.
+    /// The type of the track.
     pub kind: Kind,
     /// Matroska's name of the format, such as `V_MPEG4/ISO/AVC`.
     pub codec: String,
-    /// What a decoder needs before the first frame; empty if there is nothing.
+    /// The decoder's initialization data. It may be empty.
     pub codec_private: Bytes,
-    /// How long a frame lasts, in nanoseconds, if the stream says it.
+    /// The default frame duration in nanoseconds, if specified.
     pub frame_ns: Option<u64>,
-    /// Whether frames are compressed once more, or encrypted, by the container.
+    /// Whether the container compresses or encrypts the frames.
     pub is_wrapped: bool,
 }
 
 impl Track {
-    /// Whether it holds pictures.
+    /// Whether this is a video track.
     pub const fn is_video(&self) -> bool {
         matches!(self.kind, Kind::Video { .. })
     }
@@ -56,9 +56,9 @@ impl Track {
 /// The header of a stream, as [`Piece::Header`](super::Piece::Header) gives it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Header {
-    /// Nanoseconds of a tick.
+    /// Nanoseconds per tick.
     pub scale_ns: u64,
-    /// In the order of the stream.
+    /// The tracks, in stream order.
     pub tracks: Vec<Track>,
 }
 
@@ -70,7 +70,7 @@ impl Header {
             tracks: Vec::new(),
         };
         for element in Elements(header) {
-            // The Segment has no size, so that the rest of the header is its content.
+            // The Segment has an unknown size, so the rest of the header is its content.
             let (id::SEGMENT, segment) = element? else {
                 continue;
             };
@@ -86,7 +86,7 @@ impl Header {
     }
 }
 
-/// Nanoseconds of a tick, from the content of an Info element.
+/// Parses the timestamp scale from the content of an Info element.
 pub(super) fn scale_ns(info: &[u8]) -> Result<u64, Malformed> {
     for element in Elements(info) {
         if let (id::TIMESTAMP_SCALE, content) = element? {
@@ -163,7 +163,7 @@ fn video_kind(content: &[u8]) -> Result<Kind, Malformed> {
 }
 
 fn audio_kind(content: &[u8]) -> Result<Kind, Malformed> {
-    // What Matroska takes for granted.
+    // Matroska's defaults.
     let (mut rate, mut channels) = (8000.0, 1);
     for element in Elements(content) {
         match element? {

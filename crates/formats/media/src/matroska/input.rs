@@ -1,10 +1,10 @@
-//! Bytes that came and were not looked at yet, without copying them together.
+//! A queue of received chunks that are not parsed yet. The chunks are never concatenated.
 
 use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes};
 
-/// What came of a body, from where the splitter is.
+/// The unconsumed bytes of a body.
 #[derive(Debug, Default)]
 pub(super) struct Input(VecDeque<Bytes>);
 
@@ -19,7 +19,7 @@ impl Input {
         self.0.is_empty()
     }
 
-    /// Copies the first bytes into `front`, as many as there are, and says how many.
+    /// Copies as many leading bytes as are available into `front`, and returns the count.
     pub(super) fn peek(&self, front: &mut [u8]) -> usize {
         let mut filled = 0;
         for part in &self.0 {
@@ -33,7 +33,7 @@ impl Input {
         filled
     }
 
-    /// The next bytes that lie together, `bytes_max` at most.
+    /// Consumes up to `bytes_max` contiguous bytes.
     pub(super) fn take(&mut self, bytes_max: u64) -> Option<Bytes> {
         let part = self.0.front_mut()?;
         if part.len() as u64 > bytes_max {
@@ -42,7 +42,7 @@ impl Input {
         self.0.pop_front()
     }
 
-    /// Leaves out `count` bytes that were looked at.
+    /// Discards `count` bytes.
     pub(super) fn skip(&mut self, mut count: usize) {
         while count > 0
             && let Some(part) = self.0.front_mut()

@@ -1,4 +1,4 @@
-//! Streams made by hand, for tests.
+//! Builds Matroska streams for tests.
 
 use super::ebml::{id, put};
 
@@ -16,7 +16,7 @@ pub(crate) fn unsized_element(id: u32) -> Vec<u8> {
     .concat()
 }
 
-/// A header with a track of video and one of sound.
+/// A header with one video track and one audio track.
 pub(crate) fn header() -> Vec<u8> {
     let tracks = [
         element(
@@ -66,7 +66,7 @@ pub(crate) fn block(track: u8, ticks: i16, key: bool) -> Vec<u8> {
     )
 }
 
-/// What a cluster of video at 25 frames a second has in it.
+/// The content of a video cluster at 25 frames per second.
 pub(crate) fn content(time_ms: u16) -> Vec<u8> {
     let mut content = element(id::TIMESTAMP, &time_ms.to_be_bytes());
     content.extend(block(2, -10, true));

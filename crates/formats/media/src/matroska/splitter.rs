@@ -1,6 +1,7 @@
-//! Cuts the body of a PutMedia into its header and its fragments, while it comes.
+//! Incrementally splits a PutMedia body into its header and fragments.
 //!
-//! Of a fragment nothing is kept but the bytes before its first frame. What is kept whole (the header, tags) is bounded.
+//! Only the bytes before a fragment's first frame are buffered. Elements that are buffered completely (the header and
+//! tags) have size limits.
 
 use bytes::{Bytes, BytesMut};
 
@@ -10,86 +11,86 @@ use super::header::{self, SCALE_DEFAULT_NS, Track};
 use super::input::Input;
 use super::tags::{Meaning, meaning};
 
-/// The most that a header may have, of all that is kept of it.
+/// The maximum total size of the retained header elements.
 const HEADER_BYTES_MAX: usize = 1 << 20;
-/// The most that a producer's tags for one fragment may have.
+/// The maximum size of a producer's tags for one fragment.
 const TAGS_BYTES_MAX: usize = 64 << 10;
-/// The most that a cluster may have before its first frame.
+/// The maximum size of a cluster's content before its first frame.
 const LEAD_BYTES_MAX: usize = 64 << 10;
-/// AWS takes no more.
+/// AWS's limit.
 const TRACKS_MAX: usize = 3;
-/// An element's head, a track's number, a time, flags and the count of laced frames.
+/// Enough for an element header, a track number, a timestamp, flags and a lace count.
 const PEEK_BYTES: usize = HEAD_BYTES_MAX + 8 + 4;
 
-/// A part of a body.
+/// An output of the splitter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Piece {
-    /// All that stands before the first fragment and is needed to read any: EBML, the beginning of a Segment without a size, Info,
-    /// Tracks and the producer's Tags. Write it as it is before a fragment, and that is a valid stream. It comes once,
-    /// and again if the body begins another segment with another header.
+    /// Everything that is needed to read a fragment: EBML, the start of a Segment of unknown size, Info, Tracks and the
+    /// producer's Tags. These bytes followed by a fragment are a valid stream. The header is emitted once, and again if
+    /// the body starts a new segment with a different header.
     Header(Bytes),
-    /// A fragment has begun: its first frame is there.
+    /// The first frame of a fragment has arrived.
     FragmentBegins {
-        /// The cluster's, as the producer counts.
+        /// The cluster's timestamp on the producer's timeline.
         timecode_ms: u64,
     },
-    /// The fragment's next bytes, as they came. Together they are one whole Cluster, with the Tags before it that the producer gave
-    /// to this fragment. Some producers leave the Cluster without a size: then it ends with these bytes, or where an
-    /// element follows that can be in no Cluster, such as Tags or an EBML header.
+    /// The next bytes of the fragment, unmodified. Together they form one Cluster, preceded by the producer's Tags for
+    /// this fragment. Some producers omit the Cluster's size. It then ends with these bytes, or at the next element
+    /// that cannot be in a Cluster, such as Tags or an EBML header.
     Data(Bytes),
-    /// The fragment has come to its end.
+    /// The fragment is complete.
     FragmentEnds {
-        /// From its first frame to the end of its last; of the video, if there is any.
+        /// The time from the first frame to the end of the last. The video track is used if there is one.
         duration_ms: u64,
-        /// Whether its video can be played from here: the first frame needs none before it.
+        /// Whether the video starts with a keyframe.
         keyframe_first: bool,
-        /// Of all tracks.
+        /// The number of frames in all tracks.
         frames: u32,
     },
 }
 
-/// Why a body is not taken further.
+/// The reason that a body is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SplitError {
-    /// It ended, and more should have come.
+    /// The body ended unexpectedly.
     #[error("the video stream ended in the middle of a fragment")]
     Truncated,
-    /// More than the splitter was made for.
+    /// A fragment exceeds the splitter's size limit.
     #[error("a video fragment exceeds the limit of {bytes_max} bytes")]
     TooLarge {
-        /// What would have been taken.
+        /// The size limit.
         bytes_max: usize,
     },
-    /// More than AWS takes.
+    /// A fragment's duration exceeds AWS's limit.
     #[error("a fragment is longer than {} seconds", super::fragment::SPAN_MS_MAX / 1000)]
     TooLong,
-    /// Fragments come in the order of their times.
+    /// A fragment starts before the previous one.
     #[error(
         "fragments are out of order: the fragment at {timecode_ms} ms starts before the previous one"
     )]
     OutOfOrder {
-        /// Where it begins.
+        /// The fragment's timestamp.
         timecode_ms: u64,
     },
-    /// Not what a producer may send.
+    /// The body is not valid producer input.
     #[error("invalid or unsupported Matroska (MKV) data: {0}")]
     Malformed(&'static str),
     /// Tags of more than 64 KiB for one fragment.
     #[error("a fragment has too many tags")]
     TooManyTags,
-    /// Nobody could play it.
+    /// A frame refers to a track that is not in the header.
     #[error("a frame references track {track}, which is not declared in the Matroska header")]
     UnknownTrack {
-        /// Its number.
+        /// The track number.
         track: u64,
     },
-    /// More than AWS takes.
+    /// The number of tracks exceeds AWS's limit.
     #[error("the video stream has more than {TRACKS_MAX} tracks")]
     TooManyTracks,
 }
 
 impl SplitError {
-    /// What AWS gives as `ErrorId` and as `ErrorCode` in the acknowledgement.
+    /// The `ErrorId` and `ErrorCode` of AWS's acknowledgement.
     pub fn id_and_code(&self) -> (u16, &'static str) {
         match self {
             Self::Truncated => (4000, "STREAM_READ_ERROR"),
@@ -110,35 +111,35 @@ impl From<Malformed> for SplitError {
     }
 }
 
-/// What becomes of the next bytes.
+/// How the next bytes are handled.
 #[derive(Debug)]
 enum Next {
-    /// They are an element's head.
+    /// Parse an element header.
     Element,
-    /// So many are of no use.
+    /// Discard this many bytes.
     Skip(u64),
-    /// So many are of the fragment.
+    /// Emit this many bytes as fragment data.
     Pass(u64),
-    /// They are the content of an element that is looked at as a whole.
+    /// Buffer an element's content, so that it can be parsed as a whole.
     Keep { id: u32, bytes: usize },
 }
 
-/// Cuts a body into pieces while it comes.
+/// Incrementally splits a body into pieces.
 ///
-/// A fragment ends with its Cluster, or with the producer's tag `AWS_KINESISVIDEO_END_OF_FRAGMENT`. A Cluster without frames is none.
-/// After an error the splitter is of no more use: it gives the same again.
+/// A fragment ends with its Cluster, or with the producer's tag `AWS_KINESISVIDEO_END_OF_FRAGMENT`. A Cluster without
+/// frames is not a fragment. After an error, every call returns the same error.
 #[derive(Debug)]
 pub struct Splitter {
     fragment_bytes_max: usize,
     input: Input,
     next: Next,
     kept: BytesMut,
-    /// What was gathered of the next header; none behind it.
+    /// The header that is being collected, or `None` once it is complete.
     header: Option<Vec<u8>>,
     header_given: Bytes,
     scale_ns: u64,
     tracks: Vec<Track>,
-    /// The producer's, for the next fragment.
+    /// The producer's tags for the next fragment.
     tags: Vec<u8>,
     fragment: Option<Fragment>,
     timecode_ms: u64,
@@ -147,7 +148,7 @@ pub struct Splitter {
 }
 
 impl Splitter {
-    /// For one body, with fragments of `fragment_bytes_max` bytes at most.
+    /// Creates a splitter for one body, with fragments of at most `fragment_bytes_max` bytes.
     pub fn new(fragment_bytes_max: usize) -> Self {
         Self {
             fragment_bytes_max,
@@ -166,13 +167,14 @@ impl Splitter {
         }
     }
 
-    /// What comes of the body's next bytes. Pieces that stand before an error are given first, and the error by the next call.
+    /// Processes the next bytes of the body. If pieces precede an error, they are returned first, and the next call
+    /// returns the error.
     pub fn push(&mut self, bytes: Bytes) -> Result<Vec<Piece>, SplitError> {
         self.input.push(bytes);
         self.run(Self::steps)
     }
 
-    /// The body has ended, as its producer wanted.
+    /// Signals that the producer ended the body normally.
     pub fn finish(&mut self) -> Result<Vec<Piece>, SplitError> {
         self.run(|splitter| {
             if splitter.fragment.is_none() {
@@ -245,7 +247,7 @@ impl Splitter {
         }
     }
 
-    /// Looks at the head of the next element, and says whether it was there.
+    /// Parses the next element header. Returns false if more input is needed.
     fn element(&mut self) -> Result<bool, SplitError> {
         let mut front = [0; PEEK_BYTES];
         let filled = self.input.peek(&mut front);
@@ -257,7 +259,8 @@ impl Splitter {
             if fragment.holds(head.id) {
                 return self.within(head, &front[head.bytes..]);
             }
-            // Behind a Cluster without a size. Tags may stand between its frames: what they mean is known when they are there.
+            // This element ends a Cluster of unknown size. Tags may also appear between frames, so they are classified
+            // once they are buffered.
             if head.id != id::TAGS {
                 self.end_fragment()?;
             }
@@ -267,7 +270,7 @@ impl Splitter {
         Ok(true)
     }
 
-    /// An element that is in no Cluster.
+    /// Handles an element outside any Cluster.
     fn between(&mut self, head: Head, raw: &[u8]) -> Result<(), SplitError> {
         if self.header.is_none() && self.tracks.is_empty() && head.id != id::EBML {
             return Err(SplitError::Malformed(
@@ -284,7 +287,7 @@ impl Splitter {
             }
             id::SEGMENT => {
                 if let Some(header) = &mut self.header {
-                    // Without a size: what will stand in it is another thing each time.
+                    // Write an unknown size, because the Segment's content differs for each reader.
                     header.extend_from_slice(&id::SEGMENT.to_be_bytes());
                     header.extend_from_slice(&[0x01, 255, 255, 255, 255, 255, 255, 255]);
                 }
@@ -302,7 +305,7 @@ impl Splitter {
                 "the tracks changed after the first fragment",
             )),
             id::TAGS => self.keep(head),
-            // Places in a file, and what no player of a live stream needs.
+            // Skip seek indexes and other elements that live playback does not need.
             _ => {
                 let size = head.size.ok_or(SplitError::Malformed(
                     "a Matroska element does not declare its size",
@@ -334,7 +337,7 @@ impl Splitter {
         }
     }
 
-    /// An element that was kept whole is there.
+    /// Handles an element whose content is completely buffered.
     fn kept_element(&mut self, id: u32, content: &[u8]) -> Result<(), SplitError> {
         match id {
             id::INFO => self.scale_ns = header::scale_ns(content)?,
@@ -355,7 +358,7 @@ impl Splitter {
         Ok(())
     }
 
-    /// A Cluster begins: what came before it is the header, if one was begun.
+    /// Completes the pending header, if any, at the start of a Cluster.
     fn end_header(&mut self) -> Result<(), SplitError> {
         if let Some(header) = self.header.take() {
             if self.tracks.is_empty() {
@@ -371,7 +374,7 @@ impl Splitter {
         Ok(())
     }
 
-    /// An element of a Cluster, of which `content` has the beginning. Says whether enough of it was there.
+    /// Handles an element inside a Cluster, given the start of its content. Returns false if more input is needed.
     fn within(&mut self, head: Head, content: &[u8]) -> Result<bool, SplitError> {
         let Some(fragment) = &mut self.fragment else {
             return Ok(false);
@@ -410,7 +413,7 @@ impl Splitter {
             id::REFERENCE_BLOCK => fragment.frame_refers(),
             _ => {}
         }
-        // A group's elements are looked at one by one.
+        // The children of a BlockGroup are parsed individually.
         let inside = if head.id == id::BLOCK_GROUP { 0 } else { size };
         self.next = Next::Pass(head.bytes as u64 + inside);
         Ok(true)
@@ -446,7 +449,7 @@ impl Splitter {
     }
 }
 
-/// What the first bytes of a block say of its frames, and the place of its track.
+/// Parses a block header. Returns the frame properties and the track index.
 fn frame(content: &[u8], simple: bool, tracks: &[Track]) -> Result<(Frame, usize), SplitError> {
     let (track, bytes) = number(content)?.ok_or(Malformed)?;
     let [time_high, time_low, flags, rest @ ..] = &content[bytes..] else {
@@ -463,7 +466,7 @@ fn frame(content: &[u8], simple: bool, tracks: &[Track]) -> Result<(Frame, usize
         .ok_or(SplitError::UnknownTrack { track })?;
     let frame = Frame {
         ticks: i16::from_be_bytes([*time_high, *time_low]),
-        // In a group, what it refers to says that.
+        // In a BlockGroup, a ReferenceBlock marks a frame that is not a keyframe.
         key: !simple || flags & 0x80 != 0,
         count: laced + 1,
     };

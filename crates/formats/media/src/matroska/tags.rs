@@ -1,29 +1,29 @@
-//! Names and texts beside the media: what GetMedia says of each fragment, and how a producer says that one has ended.
+//! Matroska tags: the metadata that GetMedia adds to each fragment, and a producer's end-of-fragment marker.
 
 use bytes::Bytes;
 
 use super::ebml::{Elements, Malformed, id, put};
 
-/// Stands before a fragment: its number.
+/// Precedes a fragment: its number.
 pub const FRAGMENT_NUMBER: &str = "AWS_KINESISVIDEO_FRAGMENT_NUMBER";
-/// Stands before a fragment: when it came, in seconds with three decimals.
+/// Precedes a fragment: its arrival time, in seconds with three decimals.
 pub const SERVER_TIMESTAMP: &str = "AWS_KINESISVIDEO_SERVER_TIMESTAMP";
-/// Stands before a fragment: when it was recorded, in seconds with three decimals.
+/// Precedes a fragment: its recording time, in seconds with three decimals.
 pub const PRODUCER_TIMESTAMP: &str = "AWS_KINESISVIDEO_PRODUCER_TIMESTAMP";
-/// Stands behind a fragment: how far it is from the newest.
+/// Follows a fragment: how far it lags behind the newest one.
 pub const MILLIS_BEHIND_NOW: &str = "AWS_KINESISVIDEO_MILLIS_BEHIND_NOW";
-/// Stands behind a fragment: where the next GetMedia goes on.
+/// Follows a fragment: the token with which the next GetMedia resumes.
 pub const CONTINUATION_TOKEN: &str = "AWS_KINESISVIDEO_CONTINUATION_TOKEN";
-/// Ends an answer that could not go on: the error's name.
+/// Ends a failed response: the error's name.
 pub const ERROR_CODE: &str = "AWS_KINESISVIDEO_ERROR_CODE";
-/// Ends an answer that could not go on: the error's number.
+/// Ends a failed response: the error's number.
 pub const ERROR_ID: &str = "AWS_KINESISVIDEO_ERROR_ID";
 
-/// All names that Kinesis Video Streams keeps for itself.
+/// The prefix of the tag names that Kinesis Video Streams reserves.
 const RESERVED: &[u8] = b"AWS_KINESISVIDEO_";
 const END_OF_FRAGMENT: &[u8] = b"AWS_KINESISVIDEO_END_OF_FRAGMENT";
 
-/// A whole Tags element with these names and their texts, as it stands before and behind fragments in GetMedia's answer.
+/// Encodes a Tags element from names and values, as used around fragments in a GetMedia response.
 pub fn tags(pairs: &[(&str, &str)]) -> Bytes {
     let mut tag = Vec::new();
     for (name, text) in pairs {
@@ -39,18 +39,18 @@ pub fn tags(pairs: &[(&str, &str)]) -> Bytes {
     element.into()
 }
 
-/// What a producer means with some tags.
+/// The meaning of a Tags element from a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Meaning {
-    /// The fragment before has ended.
+    /// The previous fragment has ended.
     EndOfFragment,
-    /// They came from an answer of GetMedia, and say nothing of this stream.
+    /// The tags come from a GetMedia response, and do not describe this stream.
     Foreign,
-    /// The producer's own.
+    /// The producer's custom metadata.
     Own,
 }
 
-/// What the content of a Tags element means.
+/// Classifies the content of a Tags element.
 pub(super) fn meaning(content: &[u8]) -> Result<Meaning, Malformed> {
     let mut meaning = Meaning::Own;
     for element in Elements(content) {

@@ -1,7 +1,7 @@
-//! One file of many fragments, which plays everywhere.
+//! Combines many fragments into one non-fragmented MP4 file, which any player supports.
 //!
-//! Its tables stand in front, so the fragments are looked at once to list their frames, and once more to write their data. In between
-//! only the tables are kept.
+//! The sample tables precede the data, so fragments are read twice: once to index their frames, and once to write their
+//! data. Only the tables are retained in between.
 
 use bytes::Bytes;
 
@@ -12,18 +12,18 @@ use super::boxes::{put, put_full, u32s};
 use super::movie::{Listed, MOVIE_SCALE, put_movie};
 use super::samples::{Sample, samples};
 
-/// A file that is being listed.
+/// Builds the sample tables of an MP4 file.
 #[derive(Debug)]
 pub struct Clip {
     codecs: Codecs,
-    /// By track, all that were added.
+    /// The samples added so far, by track.
     samples: Vec<Vec<Sample>>,
     /// For each fragment, how many samples and bytes each track has in it.
     chunks: Vec<Vec<(u32, u64)>>,
 }
 
 impl Clip {
-    /// For fragments with these codecs.
+    /// Creates an empty clip for fragments with these codecs.
     pub fn new(codecs: Codecs) -> Self {
         Self {
             samples: vec![Vec::new(); codecs.tracks.len()],
@@ -32,7 +32,8 @@ impl Clip {
         }
     }
 
-    /// Adds the frames of the next fragment, which begins at `at_ms`. What begins before the end of the one in front is shown behind that.
+    /// Adds the frames of the next fragment, which starts at `at_ms`. A fragment that overlaps the previous one is
+    /// shifted after it.
     pub fn push(&mut self, frames: &[Frame], at_ms: u64) {
         let mut chunk = Vec::new();
         for (track, listed) in self.codecs.tracks.iter().zip(&mut self.samples) {
@@ -46,7 +47,7 @@ impl Clip {
                         sample.decoded_at += late;
                     }
                 }
-                // Frames are shown until the next one, whatever lies between: so the tracks stay together.
+                // Extend the last frame over any gap, so that the tracks stay synchronized.
                 last.lasts = u32::try_from(next - last.decoded_at).unwrap_or(u32::MAX);
             }
             chunk.push((
@@ -58,18 +59,18 @@ impl Clip {
         self.chunks.push(chunk);
     }
 
-    /// How many bytes the data of all fragments has.
+    /// The total size of the frame data.
     pub fn data_bytes(&self) -> u64 {
         self.chunks.iter().flatten().map(|(_, bytes)| bytes).sum()
     }
 
-    /// All that stands in the file before the data of the first fragment.
+    /// The bytes of the file that precede the frame data.
     pub fn head(&self) -> Bytes {
         let mut out = Vec::new();
         put(&mut out, b"ftyp", |out| {
             out.extend_from_slice(b"isom\0\0\x02\0isomiso2mp41");
         });
-        // The tables say where data lies behind them: their own size does not depend on what they say.
+        // The tables contain the offsets of the data after them. Their size does not depend on those offsets.
         let before = out.len();
         self.put_tables(&mut out, 0);
         let data_at = out.len() as u64 + 8;
@@ -172,7 +173,7 @@ impl Clip {
     }
 }
 
-/// Writes how often each value follows itself.
+/// Writes the values with run-length encoding.
 fn put_runs(out: &mut Vec<u8>, values: impl Iterator<Item = u32>) {
     let mut runs: Vec<(u32, u32)> = Vec::new();
     for value in values {

@@ -1,44 +1,44 @@
-//! How the tracks of a stream are named and described in MP4.
+//! Maps Matroska tracks to MP4 sample entries and codec strings.
 
 use crate::matroska::{Header, Kind, Track};
 
 use super::Unplayable;
 use super::boxes::{put, put_full, u16s, u32s};
 
-/// Ticks of a second of pictures.
+/// The video timescale, in ticks per second.
 const VIDEO_SCALE: u32 = 90_000;
 /// Samples in a frame of AAC.
 const AAC_SAMPLES: u64 = 1024;
-/// The rates that AAC has numbers for.
+/// The sample rates that have an AAC frequency index.
 const AAC_RATES: [u32; 13] = [
     96_000, 88_200, 64_000, 48_000, 44_100, 32_000, 24_000, 22_050, 16_000, 12_000, 11_025, 8_000,
     7_350,
 ];
 
-/// A track as MP4 has it.
+/// The MP4 description of a track.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Described {
-    /// Its place in the stream's header.
+    /// The track's index in the stream's header.
     pub(super) track: usize,
-    /// Ticks of a second.
+    /// Ticks per second.
     pub(super) scale: u32,
-    /// How long a frame lasts if nothing else says it, in ticks. Frames of sound are always so long.
+    /// The default frame duration in ticks. Audio frames always have this duration.
     pub(super) frame_ticks: Option<u64>,
-    /// None for sound.
+    /// The width and height, or `None` for audio.
     pub(super) picture: Option<(u16, u16)>,
-    /// What stands in `stsd`.
+    /// The sample entry in `stsd`.
     entry: Vec<u8>,
     codec: String,
 }
 
-/// What can be played of a stream, and how. Two streams with equal ones can follow each other in a player.
+/// The playable tracks of a stream. A player can switch seamlessly between streams with equal values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Codecs {
     pub(super) tracks: Vec<Described>,
 }
 
 impl Codecs {
-    /// Of the first video track and the first of sound that can be played. Others are left out.
+    /// Selects the first playable video track and the first playable audio track, and ignores the others.
     pub fn of(header: &Header) -> Result<Self, Unplayable> {
         let mut tracks = Vec::new();
         let (mut video, mut audio) = (false, false);
@@ -64,7 +64,7 @@ impl Codecs {
         Ok(Self { tracks })
     }
 
-    /// The names that players know them by, such as `avc1.64001f,mp4a.40.2`.
+    /// The codec string for players, such as `avc1.64001f,mp4a.40.2`.
     pub fn names(&self) -> String {
         let names: Vec<_> = self
             .tracks
@@ -74,20 +74,20 @@ impl Codecs {
         names.join(",")
     }
 
-    /// Width and height of the picture, if there is one.
+    /// The width and height of the video, if there is any.
     pub fn picture(&self) -> Option<(u16, u16)> {
         self.tracks.iter().find_map(|track| track.picture)
     }
 }
 
 impl Described {
-    /// Writes the box that says what a decoder needs.
+    /// Writes the sample entry, which configures the decoder.
     pub(super) fn put_entry(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.entry);
     }
 }
 
-/// None if MP4 has no place for it here.
+/// Returns `None` if the track is not supported.
 fn describe(place: usize, track: &Track) -> Result<Option<Described>, Unplayable> {
     let wrong = || Unplayable::CodecPrivate(track.number);
     let private = &track.codec_private[..];
@@ -152,9 +152,9 @@ fn picture(
         u16s(out, &[0, 0, 0, 1]);
         out.extend_from_slice(&[0; 16]);
         u16s(out, &[width, height]);
-        // 72 dots an inch, both ways.
+        // 72 dpi, horizontally and vertically.
         u32s(out, &[0x0048_0000, 0x0048_0000, 0]);
-        // One frame a sample, no name, 24 bits of colour.
+        // One frame per sample, no compressor name, 24-bit color.
         u16s(out, &[1]);
         out.extend_from_slice(&[0; 32]);
         u16s(out, &[24, 0xFFFF]);
@@ -178,7 +178,7 @@ fn aac(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
     let Kind::Audio { channels, .. } = track.kind else {
         return None;
     };
-    // Five bits of the kind, four of the rate's number.
+    // Five bits for the audio object type, and four for the frequency index.
     let [first, second, ..] = *private else {
         return None;
     };
@@ -190,7 +190,7 @@ fn aac(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
         }
         (rate, _) => *AAC_RATES.get(rate)?,
     };
-    // Kinds above 30 are written in another way, and no camera sends them.
+    // Object types above 30 use an escape code, and no camera sends them.
     if kind == 0 || kind == 31 || rate == 0 || private.len() > 64 {
         return None;
     }
@@ -199,7 +199,7 @@ fn aac(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
         u16s(out, &[0, 0, 0, 1]);
         u32s(out, &[0, 0]);
         u16s(out, &[u16::try_from(channels).unwrap_or(2), 16, 0, 0]);
-        // A rate that does not fit is only in the decoder's own data.
+        // A rate above 16 bits appears only in the decoder configuration.
         u32s(out, &[u32::from(u16::try_from(rate).unwrap_or(0)) << 16]);
         put_full(out, b"esds", 0, 0, |out| descriptors(out, private));
     });
@@ -213,11 +213,11 @@ fn aac(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
     })
 }
 
-/// MPEG-4's way of saying that this is AAC. All sizes are below 128, as `private` has 64 bytes at most.
+/// Writes the MPEG-4 descriptors for AAC. All sizes are below 128, because `private` has at most 64 bytes.
 fn descriptors(out: &mut Vec<u8>, private: &[u8]) {
     let bytes = private.len() as u8;
     out.extend_from_slice(&[0x03, 23 + bytes, 0, 1, 0]);
-    // Audio of MPEG-4 in a stream; no buffer size and no bit rates.
+    // An MPEG-4 audio stream, without a buffer size or bit rates.
     out.extend_from_slice(&[0x04, 15 + bytes, 0x40, 0x15]);
     out.extend_from_slice(&[0; 11]);
     out.extend_from_slice(&[0x05, bytes]);
@@ -225,7 +225,7 @@ fn descriptors(out: &mut Vec<u8>, private: &[u8]) {
     out.extend_from_slice(&[0x06, 1, 2]);
 }
 
-/// Nanoseconds in ticks.
+/// Converts nanoseconds to ticks.
 pub(super) fn ticks(ns: u64, scale: u32) -> u64 {
     let ticks = (u128::from(ns) * u128::from(scale) + 500_000_000) / 1_000_000_000;
     u64::try_from(ticks).unwrap_or(u64::MAX)

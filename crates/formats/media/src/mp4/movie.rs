@@ -1,34 +1,34 @@
-//! The box `moov`: what an MP4 has in it, for one that comes in segments as for a whole file.
+//! Writes the `moov` box, which describes the tracks of a fragmented or complete MP4 file.
 
 use super::boxes::{put, put_full, u16s, u32s};
 use super::codecs::Described;
 
-/// Ticks of a second of the whole movie.
+/// The movie timescale, in ticks per second.
 pub(super) const MOVIE_SCALE: u32 = 1000;
 
-/// No turning and no scaling, in the way that MP4 writes it.
+/// The identity transformation matrix.
 const MATRIX: [u32; 9] = [0x0001_0000, 0, 0, 0, 0x0001_0000, 0, 0, 0, 0x4000_0000];
 
 /// A track of a movie, with its samples.
 pub(super) struct Listed<'a> {
     pub(super) track: &'a Described,
-    /// In the movie's ticks.
+    /// The start time in the movie's timescale.
     pub(super) starts_at: u32,
-    /// In the track's own ticks.
+    /// The duration in the track's timescale.
     pub(super) lasts: u64,
-    /// Writes the boxes of `stbl` that say where its samples are.
+    /// Writes the sample tables in `stbl`.
     pub(super) tables: &'a dyn Fn(&mut Vec<u8>),
 }
 
 impl Listed<'_> {
-    /// In the movie's ticks, without what stands before it.
+    /// The duration in the movie's timescale, excluding the start offset.
     fn lasts_ms(&self) -> u32 {
         let ms = self.lasts.saturating_mul(MOVIE_SCALE.into()) / u64::from(self.track.scale);
         u32::try_from(ms).unwrap_or(u32::MAX)
     }
 }
 
-/// Writes the movie. One in segments says so, as it has no samples itself.
+/// Writes the `moov` box. With `in_segments`, it declares a fragmented movie without samples of its own.
 pub(super) fn put_movie(out: &mut Vec<u8>, tracks: &[Listed<'_>], in_segments: bool) {
     let ends_at = tracks
         .iter()
@@ -36,7 +36,7 @@ pub(super) fn put_movie(out: &mut Vec<u8>, tracks: &[Listed<'_>], in_segments: b
     let ends_at = ends_at.max().unwrap_or(0);
     put(out, b"moov", |out| {
         put_full(out, b"mvhd", 0, 0, |out| {
-            // Made and changed at no time; plays at its own speed and at full volume.
+            // No creation or modification time, normal rate, full volume.
             u32s(
                 out,
                 &[0, 0, MOVIE_SCALE, ends_at, 0x0001_0000, 0x0100_0000, 0, 0],
@@ -72,7 +72,7 @@ fn put_track(out: &mut Vec<u8>, number: u32, listed: &Listed<'_>) {
     });
     if listed.starts_at > 0 {
         put(out, b"edts", |out| {
-            // Nothing, then the track from its beginning on.
+            // An empty edit for the start offset, followed by the whole track.
             put_full(out, b"elst", 0, 0, |out| {
                 u32s(out, &[2, listed.starts_at, u32::MAX, 0x0001_0000]);
                 u32s(out, &[lasts_ms, 0, 0x0001_0000]);
@@ -83,7 +83,7 @@ fn put_track(out: &mut Vec<u8>, number: u32, listed: &Listed<'_>) {
         put_full(out, b"mdhd", 1, 0, |out| {
             u32s(out, &[0, 0, 0, 0, track.scale]);
             out.extend_from_slice(&listed.lasts.to_be_bytes());
-            // The language is not known: `und`, five bits a letter.
+            // The undetermined language `und`, with five bits per letter.
             u16s(out, &[0x55C4, 0]);
         });
         let (kind, name) = match track.picture {
@@ -104,7 +104,7 @@ fn put_track(out: &mut Vec<u8>, number: u32, listed: &Listed<'_>) {
             put(out, b"dinf", |out| {
                 put_full(out, b"dref", 0, 0, |out| {
                     u32s(out, &[1]);
-                    // In this file.
+                    // The media data is in this file.
                     put_full(out, b"url ", 0, 1, |_| {});
                 });
             });

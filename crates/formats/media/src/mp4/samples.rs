@@ -1,7 +1,7 @@
-//! When the frames of a track are decoded and shown.
+//! Computes the decoding and presentation times of a track's frames.
 //!
-//! Matroska says only when a frame is shown. Frames stand in the order in which they are decoded, so the first is decoded at the
-//! earliest of these times, the second at the second, and so on: without frames that refer to later ones it is the same time.
+//! Matroska stores only presentation times, with frames in decoding order. The sorted presentation times therefore
+//! serve as decoding times. Without B-frames, the two are equal.
 
 use bytes::Bytes;
 
@@ -9,11 +9,11 @@ use crate::matroska::Frame;
 
 use super::codecs::{Described, ticks};
 
-/// A frame as MP4 has it, with times in its track's ticks.
+/// An MP4 sample, with times in its track's ticks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Sample {
     pub(super) decoded_at: u64,
-    /// From the time it is decoded to that at which it is shown.
+    /// The presentation time minus the decoding time.
     pub(super) shown_after: i32,
     pub(super) lasts: u32,
     pub(super) bytes: u32,
@@ -37,7 +37,8 @@ pub(super) fn samples(
         let lasts = track.frame_ticks.unwrap_or(0);
         let expected = shown.last().map(|last| last.saturating_add(lasts));
         shown.push(match (stated, expected) {
-            // Streams count in milliseconds, and sound would crackle where its frames overlap by less than one.
+            // Timestamps are rounded to milliseconds, and audio would crackle if its frames overlapped by the rounding
+            // error.
             (Some(stated), Some(expected))
                 if track.picture.is_some() || stated.abs_diff(expected) > lasts / 2 =>
             {
@@ -61,7 +62,7 @@ pub(super) fn samples(
             shown_after: i32::try_from(i128::from(shown[place]) - i128::from(decoded_at))
                 .unwrap_or(0),
             lasts: u32::try_from(lasts).unwrap_or(u32::MAX),
-            // A fragment has less than 4 GiB: it lies in memory.
+            // A fragment is held in memory, and is smaller than 4 GiB.
             bytes: u32::try_from(frame.data.len()).unwrap_or(u32::MAX),
             is_key: frame.is_key,
         });
@@ -70,7 +71,7 @@ pub(super) fn samples(
     (samples, data)
 }
 
-/// Nothing follows that would end it: as long as it says, or as the one before it, or the 25th part of a second.
+/// The duration of the last frame: the specified one, or else that of the previous frame, or else 1/25 second.
 fn last_lasts(track: &Described, frame: &Frame, before: Option<&Sample>) -> u64 {
     let stated = frame.lasts_ns.map(|ns| ticks(ns, track.scale));
     track

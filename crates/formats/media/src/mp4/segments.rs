@@ -1,4 +1,4 @@
-//! Fragmented MP4: one segment that says what there is, and then one for each fragment.
+//! Fragmented MP4: an initialization segment, followed by one media segment per fragment.
 
 use bytes::Bytes;
 
@@ -9,11 +9,11 @@ use super::boxes::{put, put_full, u32s};
 use super::movie::{Listed, put_movie};
 use super::samples::{Sample, samples};
 
-/// Flags of a sample that needs none before it, and of one that does.
+/// The sample flags of a keyframe and of a dependent frame.
 const KEY: u32 = 0x0200_0000;
 const REFERS: u32 = 0x0101_0000;
 
-/// What a player loads before the first media segment.
+/// Builds the initialization segment, which a player loads first.
 pub fn init_segment(codecs: &Codecs) -> Bytes {
     let mut out = Vec::with_capacity(1024);
     put(&mut out, b"ftyp", |out| {
@@ -35,7 +35,8 @@ pub fn init_segment(codecs: &Codecs) -> Bytes {
     out.into()
 }
 
-/// The frames of one fragment. It begins at `at_ms` on the player's time line, and `sequence` rises from segment to segment.
+/// Builds the media segment for one fragment. It starts at `at_ms` on the player's timeline, and `sequence` must
+/// increase with each segment.
 pub fn media_segment(codecs: &Codecs, frames: &[Frame], at_ms: u64, sequence: u32) -> Bytes {
     let tracks: Vec<_> = (1..)
         .zip(&codecs.tracks)
@@ -48,13 +49,13 @@ pub fn media_segment(codecs: &Codecs, frames: &[Frame], at_ms: u64, sequence: u3
         .map(Bytes::len)
         .sum();
     let mut out = Vec::with_capacity(data_bytes + 1024 + frames.len() * 16);
-    // Where each track's data begins is known when the box before it is whole.
+    // Each track's data offset is known only once `moof` is complete.
     let mut places = Vec::new();
     put(&mut out, b"moof", |out| {
         put_full(out, b"mfhd", 0, 0, |out| u32s(out, &[sequence]));
         for (number, (samples, _)) in &tracks {
             put(out, b"traf", |out| {
-                // Data is counted from the beginning of `moof`.
+                // Data offsets are relative to the start of `moof`.
                 put_full(out, b"tfhd", 0, 0x02_0000, |out| u32s(out, &[*number]));
                 put_full(out, b"tfdt", 1, 0, |out| {
                     out.extend_from_slice(&samples[0].decoded_at.to_be_bytes());
@@ -77,9 +78,9 @@ pub fn media_segment(codecs: &Codecs, frames: &[Frame], at_ms: u64, sequence: u3
     out.into()
 }
 
-/// Writes a track's samples, and says at which byte the place of their data is to be written.
+/// Writes a track's `trun` box. Returns the position of its data offset field, which the caller fills in.
 fn put_run(out: &mut Vec<u8>, samples: &[Sample]) -> usize {
-    // There follow: the data's place; for each sample its duration, size, flags and when it is shown, which may be before.
+    // The flags select a data offset and, per sample, the duration, size, flags and signed composition offset.
     let mut place = 0;
     put_full(out, b"trun", 1, 0x0F01, |out| {
         u32s(out, &[samples.len() as u32]);

@@ -1,4 +1,4 @@
-//! Bodies as producers send them, whole and broken, in parts of any size.
+//! Tests the splitter with valid and corrupt bodies in chunks of any size.
 
 use proptest::prelude::*;
 
@@ -18,7 +18,7 @@ fn split(body: &[u8], part: usize) -> (Vec<Piece>, Option<SplitError>) {
             Err(error) => return (pieces, Some(error)),
         }
     }
-    // An error may wait behind the last pieces.
+    // An error may be pending after the last pieces.
     for _ in 0..2 {
         match splitter.finish() {
             Ok(more) => pieces.extend(more),
@@ -28,7 +28,7 @@ fn split(body: &[u8], part: usize) -> (Vec<Piece>, Option<SplitError>) {
     (pieces, None)
 }
 
-/// The pieces, with data that follows data put together.
+/// Merges consecutive data pieces.
 fn joined(pieces: Vec<Piece>) -> Vec<Piece> {
     let mut joined: Vec<Piece> = Vec::new();
     for piece in pieces {
@@ -56,7 +56,7 @@ fn fragment(timecode_ms: u64, data: Vec<u8>) -> [Piece; 3] {
 }
 
 #[test]
-fn a_body_is_the_same_in_parts_of_any_size() {
+fn output_is_independent_of_chunk_size() {
     let own = tags(&[("WEATHER", "rain")]);
     let end = tags(&[("AWS_KINESISVIDEO_END_OF_FRAGMENT", "")]);
     let first = element(id::CLUSTER, &content(0));
@@ -71,7 +71,7 @@ fn a_body_is_the_same_in_parts_of_any_size() {
         &element(id::CUES, &[0; 9]),
         &third,
         &end,
-        // What ffmpeg leaves at the end.
+        // ffmpeg ends a stream with an empty cluster.
         &element(id::CLUSTER, &element(id::TIMESTAMP, &[0x0B, 0xB8])),
     ]
     .concat();
@@ -92,7 +92,7 @@ fn a_body_is_the_same_in_parts_of_any_size() {
 }
 
 #[test]
-fn an_answer_of_get_media_can_be_sent_again() {
+fn get_media_response_is_accepted_as_input() {
     let one = |time| {
         [
             &header(),
@@ -112,7 +112,7 @@ fn an_answer_of_get_media_can_be_sent_again() {
 }
 
 #[test]
-fn groups_say_how_long_and_on_what() {
+fn block_groups_determine_duration_and_keyframes() {
     let group = |ticks: u8, more: &[u8]| {
         element(
             id::BLOCK_GROUP,
@@ -134,7 +134,7 @@ fn groups_say_how_long_and_on_what() {
 }
 
 #[test]
-fn what_aws_refuses_has_its_number() {
+fn invalid_bodies_return_aws_error_ids() {
     let cluster = |content: &[Vec<u8>]| element(id::CLUSTER, &content.concat());
     let time = |time: u8| element(id::TIMESTAMP, &[time]);
     let many: Vec<u8> = (1..=4)
@@ -190,7 +190,7 @@ fn what_aws_refuses_has_its_number() {
     ];
     for (number, body) in cases {
         for part in [1, 10_000] {
-            // Without a header in front, the first bytes are what is wrong.
+            // In this case the first bytes are invalid, so no header is prepended.
             let body = if number == 4006 && body[0] == b'R' {
                 body.clone()
             } else {
@@ -207,7 +207,7 @@ fn what_aws_refuses_has_its_number() {
 }
 
 #[test]
-fn what_is_whole_comes_before_an_error_in_the_same_call() {
+fn complete_pieces_are_returned_before_an_error() {
     let body = [header(), element(id::CLUSTER, &content(5)), vec![0; 9]].concat();
     let (pieces, error) = split(&body, body.len());
     assert_eq!(joined(pieces).len(), 4);
@@ -215,9 +215,9 @@ fn what_is_whole_comes_before_an_error_in_the_same_call() {
 }
 
 proptest! {
-    /// Any change of some bytes ends in pieces or an error, and what is given as data was there.
+    /// Any corruption gives pieces or an error, and the output is not larger than the input.
     #[test]
-    fn damage_is_survived(changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6), part in 1_usize..200) {
+    fn corrupt_input_never_panics(changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6), part in 1_usize..200) {
         let mut body = [header(), element(id::CLUSTER, &content(0)), unsized_element(id::CLUSTER), content(1000)].concat();
         for (place, byte) in changes {
             let place = place.index(body.len());
@@ -225,7 +225,7 @@ proptest! {
         }
         let (pieces, _) = split(&body, part);
         let given: usize = pieces.iter().map(|piece| if let Piece::Data(data) | Piece::Header(data) = piece { data.len() } else { 0 }).sum();
-        // Sizes may be written longer than they came.
+        // Sizes may be re-encoded with more bytes.
         prop_assert!(given <= body.len() + 64);
         for piece in joined(pieces.clone()) {
             if let Piece::Header(header) = piece {

@@ -63,7 +63,7 @@ impl AttributeValue {
         }
     }
 
-    /// Its bytes in an item's size, as DynamoDB counts it.
+    /// The value's contribution to the item size, as DynamoDB counts it.
     pub fn size(&self) -> usize {
         match self {
             Self::S(text) => text.len(),

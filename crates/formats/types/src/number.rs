@@ -22,7 +22,7 @@ pub enum NumberError {
     /// The text is not a number.
     #[error("not a number")]
     Syntax,
-    /// It has more than 38 significant digits.
+    /// The number has more than 38 significant digits.
     #[error("too many significant digits")]
     TooPrecise,
     /// The magnitude is 1E+126 or more.
@@ -177,7 +177,7 @@ impl Number {
         magnitude
     }
 
-    /// Its bytes in an item's size, as DynamoDB counts it.
+    /// The number's contribution to the item size, as DynamoDB counts it.
     pub fn size(&self) -> usize {
         let digits = self
             .significand
@@ -189,7 +189,7 @@ impl Number {
 
 impl From<u64> for Number {
     fn from(n: u64) -> Self {
-        // It always parses: a `u64` has 20 digits at most.
+        // Parsing cannot fail, because a `u64` has at most 20 digits.
         n.to_string().parse().unwrap_or(Self::ZERO)
     }
 }

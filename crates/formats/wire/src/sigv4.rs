@@ -35,7 +35,7 @@ pub struct Signature {
     pub signed_headers: String,
     /// The signature in hexadecimal.
     pub signature: String,
-    /// Whether it came in the query of a presigned URL.
+    /// Whether the signature is from a presigned URL.
     pub presigned: bool,
 }
 

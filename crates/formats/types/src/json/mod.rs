@@ -129,7 +129,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the next token, or [`Token::End`] at the end of the input.
-    #[expect(clippy::should_implement_trait, reason = "an error ends the text")]
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "parsing can fail, and ends with `Token::End`"
+    )]
     pub fn next(&mut self) -> Result<Token<'a>, JsonError> {
         if let Some(ahead) = self.ahead.take() {
             self.location = ahead.location;

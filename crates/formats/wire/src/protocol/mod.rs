@@ -25,7 +25,7 @@ pub(crate) const TARGET: &str = "x-amz-target";
 pub enum Protocol {
     /// JSON with `X-Amz-Target`, content type `application/x-amz-json-1.0`.
     Json10,
-    /// The same with 1.1.
+    /// Like `Json10`, with content type `application/x-amz-json-1.1`.
     Json11,
     /// CBOR with `X-Amz-Target`, content type `application/x-amz-cbor-1.1`.
     Cbor11,

@@ -30,7 +30,7 @@ pub struct Signature<'a> {
 /// A message published to a topic.
 #[derive(Clone, Copy, Debug)]
 pub struct Notification<'a> {
-    /// Its id.
+    /// The message ID.
     pub message_id: &'a str,
     /// The sequence number, for FIFO topics.
     pub sequence_number: Option<&'a str>,
@@ -134,7 +134,7 @@ pub enum ConfirmationKind {
 pub struct Confirmation<'a> {
     /// The event to confirm.
     pub kind: ConfirmationKind,
-    /// Its id.
+    /// The message ID.
     pub message_id: &'a str,
     /// The token for `ConfirmSubscription`.
     pub token: &'a str,

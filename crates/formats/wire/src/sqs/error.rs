@@ -204,7 +204,7 @@ impl SqsError {
 
     /// A standard queue has reached its limit of in-flight messages.
     pub fn over_limit_in_flight(queue: &str) -> Self {
-        // From memory.
+        // AWS's message, written from memory.
         Self::new(
             SqsErrorKind::OverLimit,
             format!("Too many messages in flight for the queue {queue}."),

@@ -1,4 +1,4 @@
-//! Compiles the few lines of C that stand between the process and the system's randomness.
+//! Compiles the C shim that replaces the system's randomness with a seeded generator.
 
 fn main() {
     println!("cargo:rerun-if-changed=src/determinism.c");
@@ -6,8 +6,8 @@ fn main() {
         .file("src/determinism.c")
         .warnings_into_errors(true)
         .compile("levada_sim_determinism");
-    // The whole archive, or the linker would find the C library's symbols first; and for those who look them up by
-    // name while the process runs.
+    // Force the shim's `getrandom` to be linked, or the linker would pick the C library's first. Also export it, for
+    // code that resolves the symbol by name at run time.
     println!("cargo:rustc-link-arg-bins=-Wl,--undefined=getrandom");
     println!("cargo:rustc-link-arg-bins=-Wl,--export-dynamic-symbol=getrandom");
 }

@@ -1,7 +1,7 @@
-//! An operator: drains nodes, hands leaders over, adds a machine and takes one out, as `levada cluster` does. One thing at
-//! a time; what was begun is seen to its end, after the faults too.
+//! A simulated operator that drains nodes, transfers leadership, and adds and removes machines, as `levada cluster`
+//! does. It runs one operation at a time and completes each one, even after the faults have ended.
 //!
-//! One machine more than members is there. Who is taken out is the next to come back, with an empty disk.
+//! There is one spare machine. A removed machine becomes the spare, and later rejoins with an empty disk.
 
 use std::future::Future;
 use std::ops::RangeInclusive;
@@ -18,22 +18,22 @@ use crate::trace::event;
 use crate::workload::Shared;
 use crate::world::{FIRST_MEMBERS, World};
 
-/// Between two operations, in milliseconds.
+/// The delay between two operations, in milliseconds.
 const PAUSE_MS: RangeInclusive<u64> = 500..=8_000;
-/// Between two tries of one that must be carried out.
+/// The delay between two attempts of an operation.
 const AGAIN: Duration = Duration::from_millis(300);
-/// A member that joins is done when every node is ready; that is looked at this often, in milliseconds.
+/// How often to check whether a membership change has finished, in milliseconds.
 const LOOK_EVERY_MS: u64 = 50;
 
-/// What is going on.
+/// The progress of the current operation.
 enum State {
-    /// Nothing, until then.
+    /// No operation runs until this time.
     Rest(u64),
-    /// Somebody is told of it, and will have said so.
+    /// A request is in flight. The mutex receives whether it succeeded.
     Asked(Arc<Mutex<Option<bool>>>, Step),
-    /// A machine was started and is to become a member.
+    /// A machine was started and is joining the cluster.
     Joins,
-    /// A machine is to hear that it is none any more.
+    /// A machine has yet to learn that it was removed.
     Leaves,
 }
 
@@ -44,18 +44,18 @@ enum Step {
     Remove,
 }
 
-/// The operator of a seed.
+/// The simulated operator.
 pub(crate) struct Changes {
     random: Random,
     state: State,
-    /// Who was last to be taken out, unless it has heard of it.
+    /// The most recently removed machine, until it has left the cluster.
     leaves: Option<MachineId>,
-    /// Begins nothing any more.
+    /// No further operation is started.
     ends: bool,
 }
 
 impl Changes {
-    /// One that does nothing at all in some seeds, so that members stay what they are there.
+    /// Creates the operator. For some seeds it does nothing, so that static membership is tested too.
     pub(crate) fn new(seed: u64) -> Self {
         let mut random = Random::of(seed, "operator");
         let works = random.per_mille(600);
@@ -68,17 +68,17 @@ impl Changes {
         }
     }
 
-    /// Nothing more is begun.
+    /// Stops starting new operations.
     pub(crate) fn end(&mut self) {
         self.ends = true;
     }
 
-    /// Whether nothing is under way.
+    /// Whether no operation is in progress.
     pub(crate) fn rests(&self) -> bool {
         matches!(self.state, State::Rest(_))
     }
 
-    /// Goes on with what is under way, or begins something.
+    /// Advances the current operation, or starts a new one.
     pub(crate) fn act(&mut self, world: &mut World) -> std::io::Result<()> {
         let now_ms = world.now_ms;
         self.bid_farewell(world)?;
@@ -107,7 +107,7 @@ impl Changes {
                     self.rest(now_ms);
                 }
             }
-            // It has left, or was wiped meanwhile and has joined again.
+            // The machine has left, or was wiped in the meantime and has rejoined.
             State::Leaves => {
                 let is_over = now_ms.is_multiple_of(LOOK_EVERY_MS)
                     && world.ready().is_ok()
@@ -175,7 +175,8 @@ impl Changes {
         self.state = State::Asked(done, step);
     }
 
-    /// Takes away the machine that is no member any more: it has heard so, or can't hear it, having lost its disk meanwhile.
+    /// Shuts down and wipes a removed machine, once it has learned of its removal or can no longer learn of it because
+    /// it lost its disk.
     fn bid_farewell(&mut self, world: &mut World) -> std::io::Result<()> {
         let gone = |machine: &MachineId| {
             let asks_to_join = Some(*machine) == self.leaves && is_stranger(world, *machine);
@@ -192,8 +193,8 @@ impl Changes {
         Ok(())
     }
 
-    /// Asks one member after the other until one has done it; of an answer that tells nothing, or after so many tries
-    /// without one, the next look tells.
+    /// Sends the operation to each member in rotation until one succeeds, at most `tries_max` times. If the outcome is
+    /// unknown, later polls of the cluster state reveal it.
     fn ask<F>(
         &mut self,
         world: &World,
@@ -235,7 +236,7 @@ impl Changes {
     }
 }
 
-/// Whether the machine runs without being anybody, and every other one runs and knows of no member at its address.
+/// Whether the machine is still waiting to join, while all other members are running and have no member at its address.
 fn is_stranger(world: &World, machine: MachineId) -> bool {
     let node = |machine: MachineId| world.machines[machine].slot().and_then(Slot::node);
     let slot = world.machines[machine].slot();
@@ -253,7 +254,8 @@ fn is_stranger(world: &World, machine: MachineId) -> bool {
     })
 }
 
-/// An operation that nobody answered may have been carried out: then it is refused the next time, for being under way.
+/// Treats an "already in progress" error as success on a retry, because an earlier attempt without a response may have
+/// been applied.
 fn done_before(answer: Result<(), OperationError>, tries: u32) -> Result<(), OperationError> {
     match answer {
         Err(OperationError::Refused(why)) if tries > 0 && why.contains("expected at") => Ok(()),

@@ -1,12 +1,11 @@
 /*
- * Between this process and the system's randomness and wall clock.
+ * Replaces the system's randomness and wall clock in this process.
  *
- * The product's libraries draw random numbers in many places: election time-outs, the order in which select! polls,
- * the keys of hash tables, the nonces of TLS. All of it comes from getrandom in the end, by the C library's function or by
- * the system call itself, so this is the one place to put the seed.
- * The executable's own symbols come before the C library's. Without LEVADA_SIM_SEED everything is the system's.
+ * Libraries draw random numbers for election timeouts, the polling order of select!, hash table keys and TLS nonces.
+ * All of them come from getrandom, through the C library's function or the raw system call, so the seed is applied here.
+ * The executable's symbols take precedence over the C library's. Without LEVADA_SIM_SEED, all calls are passed through.
  *
- * Every thread has the same sequence of its own: what one draws does not depend on how others are scheduled.
+ * Each thread has its own generator with the same seed, so its numbers do not depend on how other threads are scheduled.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -19,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* 2026-01-01T00:00:00Z. Only headers that nobody reads show it: the nodes have clocks of their own. */
+/* 2026-01-01T00:00:00Z. It appears only in unused headers, because the nodes have simulated clocks. */
 static const time_t WALL_SECONDS = 1767225600;
 
 static int seeded(uint64_t *seed)
@@ -64,7 +63,7 @@ ssize_t getrandom(void *buffer, size_t length, unsigned int flags)
 	return (ssize_t)length;
 }
 
-/* The C library's own, which needs no system call: the clock is asked often. */
+/* The C library's functions. Its clock_gettime avoids a system call, and the clock is read often. */
 static int (*own)(clockid_t, struct timespec *);
 static long (*own_syscall)(long, ...);
 

@@ -1,4 +1,4 @@
-//! What the clients and the watcher of the replicas saw, as the invariants are told of it.
+//! The events that the invariants observe: client requests, their responses, and replica states.
 
 use levada_types::{NodeId, PartitionId, Receipt};
 
@@ -8,125 +8,125 @@ use crate::net::MachineId;
 use crate::stream_event::StreamEvent;
 use crate::topic_event::TopicEvent;
 
-/// One thing that was seen. Moments are simulated milliseconds.
+/// An observed event. Times are in simulated milliseconds.
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
-    /// A send leaves its producer, for the first time or again.
+    /// A producer starts or retries a send.
     SendBegun {
         /// The queue's name.
         queue: &'static str,
-        /// The message.
+        /// The message number.
         number: u64,
     },
-    /// A send failed with an error that promises that nothing was stored.
+    /// A send failed with an error that guarantees that nothing was stored.
     SendRejected {
-        /// The message.
+        /// The message number.
         number: u64,
     },
     /// A send was acknowledged.
     SendAcknowledged {
         /// The queue's name.
         queue: &'static str,
-        /// The message.
+        /// The message number.
         number: u64,
-        /// FIFO: its group.
+        /// The message group, on a FIFO queue.
         group: Option<u64>,
-        /// Where it is, as the answer says.
+        /// The position that the response reports.
         position: u64,
-        /// When the answer came.
+        /// When the response arrived.
         at_ms: u64,
     },
-    /// A receive was answered with messages.
+    /// A receive returned messages.
     Received {
         /// The queue's name.
         queue: &'static str,
-        /// When it had left.
+        /// When the request was sent.
         begun_ms: u64,
-        /// When the answer came.
+        /// When the response arrived.
         at_ms: u64,
-        /// For how long the messages are hidden, from some moment between those.
+        /// The visibility timeout. It starts at some time between the request and the response.
         visibility_ms: u64,
-        /// In the order of the answer.
+        /// The messages, in response order.
         copies: Vec<Copy>,
     },
-    /// A delete leaves its consumer.
+    /// A consumer starts a delete.
     DeleteBegun {
         /// The queue's name.
         queue: &'static str,
-        /// The copy.
+        /// The message to delete.
         copy: Copy,
     },
     /// A delete was acknowledged.
     DeleteAcknowledged {
-        /// The copy.
+        /// The deleted message.
         copy: Copy,
-        /// Until when the claim held for certain.
+        /// The time until which the claim was certain to hold.
         claimed_until_ms: u64,
-        /// When the answer came.
+        /// When the response arrived.
         at_ms: u64,
     },
-    /// A change of visibility leaves its consumer: the claim may end at any time from now on.
+    /// A consumer starts to release a message by changing its visibility. The claim may end at any time from now on.
     PutBack {
-        /// The copy.
+        /// The message to release.
         copy: Copy,
     },
-    /// A change of visibility was answered: it has had its effect, and has none on later claims.
+    /// A visibility change was acknowledged. It has taken effect, and cannot affect later claims.
     PutBackAnswered {
-        /// The copy.
+        /// The released message.
         copy: Copy,
     },
-    /// Something of the stream.
+    /// An event of the stream workload.
     Stream(StreamEvent),
-    /// Something of the leases.
+    /// An event of the lease workload.
     Lease(LeaseEvent),
-    /// Something of callers' keys.
+    /// An event of the access key workload.
     Key(KeyEvent),
-    /// Something of the topics.
+    /// An event of the topic workload.
     Topic(TopicEvent),
-    /// A machine is no member of the cluster any more, and its disk is empty.
+    /// A machine has left the cluster, and its disk is empty.
     Left {
-        /// Which.
+        /// The machine.
         machine: MachineId,
     },
-    /// A machine has no copy of a partition any more.
+    /// A machine no longer has a replica of a partition.
     CopyGone {
         /// The machine.
         machine: MachineId,
         /// The partition.
         partition: PartitionId,
     },
-    /// The state of a replica was looked at.
+    /// A sample of a replica's state.
     Replica {
-        /// On which machine.
+        /// The machine that hosts the replica.
         machine: MachineId,
-        /// In which of its lives.
+        /// The machine's boot count.
         boot: u64,
-        /// Of which partition.
+        /// The partition.
         partition: PartitionId,
-        /// Which of the machine's copies of it: one that was given away may come back as another.
+        /// Distinguishes the machine's successive replicas of the partition: one can be moved away and later recreated.
         copy: u64,
-        /// The last entry that it applied.
+        /// The index of the last applied entry.
         applied_index: u64,
-        /// The last that it knows to be committed.
+        /// The replica's commit index.
         committed_index: u64,
-        /// How far its last stamp is ahead of true time.
+        /// How far the timestamp of the last applied entry is ahead of true time.
         ahead_ms: u64,
-        /// The vote by which it leads, if it does: a term and a node.
+        /// The term and node of its Raft vote, if the replica is the leader.
         leads_by_vote: Option<(u64, NodeId)>,
-        /// The hash of its whole state; none if only the index was looked at.
+        /// The hash of its whole state. `None` if only the indexes were sampled.
         state: Option<u64>,
     },
 }
 
-/// One copy of a message, as a receive gave it.
+/// One delivery of a message by a receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Copy {
-    /// The message.
+    /// The message number.
     pub(crate) number: u64,
-    /// FIFO: its group.
+    /// The message group, on a FIFO queue.
     pub(crate) group: Option<u64>,
-    /// FIFO: its sequence number in the queue.
+    /// The sequence number, on a FIFO queue.
     pub(crate) sequence: u64,
-    /// The claim.
+    /// The receipt that identifies the claim.
     pub(crate) receipt: Receipt,
 }

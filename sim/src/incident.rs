@@ -34,7 +34,7 @@ enum Step {
     StartCopy(MachineId, MachineId),
     RemoveCopy(MachineId),
     Cut(MachineId, MachineId),
-    /// Verifies that every member serves every partition, and mends the links.
+    /// Verifies that every member serves every partition, and restores the links.
     Heal,
 }
 
@@ -94,7 +94,7 @@ impl Incident {
         ])
     }
 
-    /// A copy of a node runs on a spare machine, with its own address or the original's. The original may be down.
+    /// A clone of a node runs on a spare machine, with its own address or the original's. The original may be down.
     pub(crate) fn duplicate(node: MachineId, spare: MachineId, random: &mut Random) -> Self {
         let claims = if random.per_mille(750) { node } else { spare };
         let kill = random.per_mille(600).then_some(Step::Kill(node));
@@ -114,7 +114,7 @@ impl Incident {
         Self::of((back.into_iter()).chain([Step::Cut(from, to), Step::Wait(HEAL_MS), Step::Heal]))
     }
 
-    /// Takes the steps that are due. Returns whether any remain.
+    /// Runs the steps that are due. Returns whether any remain.
     pub(crate) fn advance(
         &mut self,
         world: &mut World,
@@ -130,7 +130,7 @@ impl Incident {
         Ok(true)
     }
 
-    /// Omits the remaining steps. The caller starts the members and mends the links.
+    /// Skips the remaining steps. The caller must start the members and restore the links.
     pub(crate) fn abort(self, world: &mut World) -> io::Result<()> {
         match self.steps.back() {
             Some(Step::RemoveCopy(spare)) => remove_copy(world, *spare),

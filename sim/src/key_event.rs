@@ -1,33 +1,33 @@
-//! What is seen of callers' keys.
+//! The events of the access key workload.
 
 use crate::net::MachineId;
 
-/// One thing that was seen of a key. Moments are simulated milliseconds.
+/// An observed event of an access key. Times are in simulated milliseconds.
 #[derive(Clone, Debug)]
 pub(crate) enum KeyEvent {
-    /// It was answered that the key is there.
+    /// The key's creation was acknowledged.
     Made {
-        /// Its id.
+        /// The access key ID.
         key: String,
     },
-    /// It was answered that it is not any more.
+    /// The key's deletion was acknowledged.
     Ended {
-        /// Its id.
+        /// The access key ID.
         key: String,
-        /// When.
+        /// When the response arrived.
         at_ms: u64,
     },
-    /// A machine was asked whether it lets the key in.
+    /// A client checked whether a machine accepts the key.
     Tried {
-        /// Its id.
+        /// The access key ID.
         key: String,
         /// The machine.
         machine: MachineId,
-        /// When it was asked.
+        /// When the request was sent.
         at_ms: u64,
-        /// Whether it does. None if it cannot tell, and lets nobody in.
+        /// Whether the key was accepted. `None` if the node cannot decide, and so rejects all keys.
         is_let_in: Option<bool>,
-        /// The machine is a member of a cluster in which nothing has failed since before the last change.
+        /// The machine is a member, and the faults ended before the last key change started.
         is_whole: bool,
     },
 }

@@ -1,58 +1,58 @@
-//! What was seen of the leases, as the invariants are told of it.
+//! The events of the lease workload, as the invariants observe them.
 
 use crate::net::MachineId;
 
-/// Leases of the table; they are numbered from 0.
+/// The number of leases in the table. They are numbered from 0.
 pub(crate) const LEASES: u64 = 4;
-/// The counter of a lease that was just made.
+/// The counter of a newly created lease.
 pub(crate) const FIRST_COUNTER: u64 = 1;
 
-/// One thing that was seen.
+/// An observed event of the lease table.
 #[derive(Clone, Debug)]
 pub(crate) enum LeaseEvent {
-    /// A call leaves its worker.
+    /// A worker sends a request.
     Begun {
-        /// Its number.
+        /// The call number.
         call: u64,
-        /// What is asked.
+        /// The request.
         asked: Call,
     },
-    /// A call was answered.
+    /// A call returned a response.
     Answered {
-        /// Its number.
+        /// The call number.
         call: u64,
-        /// What was asked.
+        /// The request.
         asked: Call,
-        /// What the answer says.
+        /// The response.
         answer: Answer,
     },
-    /// Nobody answered a call: what it asked for may be done at any later time, or never.
+    /// A call got no response. Its request may be applied at any later time, or never.
     Unanswered {
-        /// Its number.
+        /// The call number.
         call: u64,
     },
-    /// A node says that there is no such table, though it was made and nobody dropped it.
+    /// A node reports that the table does not exist, although it was created and never deleted.
     NoTable {
-        /// Which node's machine.
+        /// The machine that reported it.
         machine: MachineId,
     },
-    /// All is healed, and every lease was read at one machine.
+    /// After all faults ended, every lease was read through one machine.
     Swept {
-        /// Which.
+        /// The machine.
         machine: MachineId,
     },
-    /// All is healed and level: what the replica on a machine holds.
+    /// The contents of one replica, after all faults have ended and the replicas have converged.
     Replica {
-        /// Which machine.
+        /// The machine that hosts the replica.
         machine: MachineId,
-        /// The table's items, by number.
+        /// The table's items, sorted by lease number.
         items: Vec<Lease>,
-        /// The items of the index, by number.
+        /// The index's items, sorted by lease number.
         indexed: Vec<Lease>,
     },
 }
 
-/// What a worker asks.
+/// A worker's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
     /// A conditional write of a lease.
@@ -61,71 +61,72 @@ pub(crate) enum Call {
     Read(u64),
     /// A scan of the table.
     Scan,
-    /// A query of the index: what has this owner.
+    /// An index query for the leases of an owner.
     OfOwner(u64),
 }
 
-/// A write, and its condition.
+/// A conditional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Write {
-    /// If there is none: a lease with the first counter.
+    /// Creates the lease with the first counter, if it does not exist.
     Create {
-        /// Who will own it.
+        /// The first owner.
         owner: u64,
     },
-    /// If owner and counter are these: another owner, and the next counter.
+    /// Sets a new owner and increments the counter, if the owner and counter match.
     Take {
-        /// Who owns it.
+        /// The expected owner.
         from: u64,
-        /// Its counter.
+        /// The expected counter.
         counter: u64,
-        /// Who will own it.
+        /// The new owner.
         owner: u64,
     },
-    /// If owner and counter are these: the next counter.
+    /// Increments the counter, if the owner and counter match.
     Renew {
-        /// Who owns it.
+        /// The expected owner.
         owner: u64,
-        /// Its counter.
+        /// The expected counter.
         counter: u64,
     },
-    /// If the owner is this: another checkpoint.
+    /// Sets the checkpoint, if the owner matches.
     Checkpoint {
-        /// Who owns it.
+        /// The expected owner.
         owner: u64,
-        /// How far it has come.
+        /// The new checkpoint.
         position: u64,
     },
 }
 
-/// What a call was answered.
+/// The response to a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// The write was done, on this.
+    /// The write succeeded. Contains the previous item.
     DoneOn(Option<Lease>),
-    /// The write was done, and this came out.
+    /// The write succeeded. Contains the resulting item.
     DoneTo(Lease),
-    /// The write's condition did not hold of this.
+    /// The write's condition failed. Contains the current item.
     Refused(Option<Lease>),
-    /// What a read, a scan or a query found, by number.
+    /// The result of a read, scan or query, sorted by lease number.
     Found(Vec<Lease>),
 }
 
-/// A lease as it is in the table. An owner is the number of one tenure: who takes a lease again is another owner.
+/// A lease as stored in the table. An owner ID identifies one tenure: a worker uses a new one each time it takes a
+/// lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Lease {
-    /// Which.
+    /// The lease number.
     pub(crate) number: u64,
-    /// Who has it.
+    /// The owner ID.
     pub(crate) owner: u64,
-    /// Rises with every change but that of the checkpoint.
+    /// Incremented by every write except a checkpoint.
     pub(crate) counter: u64,
-    /// How far its owners have come; 0 at first.
+    /// The position that its owners have reached. Initially 0.
     pub(crate) checkpoint: u64,
 }
 
 impl Write {
-    /// Whether its condition holds of a lease.
+    /// Whether the write's condition holds for a lease.
     pub(crate) fn may_be_done_on(&self, lease: Option<&Lease>) -> bool {
         match (self, lease) {
             (Self::Create { .. }, lease) => lease.is_none(),
@@ -140,7 +141,7 @@ impl Write {
         }
     }
 
-    /// What it makes of a lease of which its condition holds.
+    /// The result of applying the write to a lease that satisfies its condition.
     pub(crate) fn done_on(&self, number: u64, lease: Option<&Lease>) -> Lease {
         let lease = lease.copied().unwrap_or(Lease {
             number,
@@ -163,7 +164,7 @@ impl Write {
         }
     }
 
-    /// The owner and the counter that it leaves; none if it leaves them alone.
+    /// The owner and counter after the write. `None` if it changes neither.
     pub(crate) fn tenure(&self) -> Option<(u64, u64)> {
         match *self {
             Self::Create { owner } => Some((owner, FIRST_COUNTER)),
@@ -176,8 +177,8 @@ impl Write {
 }
 
 impl Call {
-    /// What an answer shows of leases, each as it was at some moment between the call and its answer: there, or not
-    /// there. A write that was done shows what it was done on, if that was told, and what came out.
+    /// The lease states that a response reveals, each valid at some time during the call. `None` is a missing lease. A
+    /// successful write reveals the resulting state, and the previous one if the response contains it.
     pub(crate) fn shown(&self, answer: &Answer) -> Vec<(u64, Option<Lease>)> {
         match (self, answer) {
             (Self::Write(number, write), Answer::DoneOn(before)) => vec![

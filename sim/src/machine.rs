@@ -1,6 +1,6 @@
-//! One machine: a disk, a wall clock, a place on the network, and at times a process that is a node.
+//! A simulated machine: a disk, a wall clock, a network address and, while it runs, a node process.
 //!
-//! The disk writes what has gathered in the log when the simulator's time says so; until then a power cut takes it.
+//! The disk flushes buffered log writes at simulated intervals. A power loss before then discards them.
 
 mod files;
 mod stores;
@@ -30,26 +30,26 @@ use crate::services::node::Services;
 use crate::stepped::Stepped;
 use crate::trace::{self, Trace, event};
 
-/// What every right wall clock says when the simulation begins.
+/// The true wall-clock time at the start of the simulation.
 const WALL_BEGIN_MS: u64 = 1_767_225_600_000;
-/// Small stores, so that files end, are purged and are read again.
+/// Small, so that log files are rotated, purged and read back.
 const LOG_FILE_BYTES: u64 = 256 << 10;
 /// Large enough for several linked blocks.
 const BULK_LOG_FILE_BYTES: u64 = 1 << 20;
 const DISK_BYTES: u64 = 64 << 30;
-/// Of disks that are encrypted.
+/// The master key of encrypted disks.
 const MASTER_KEY: [u8; 32] = [7; 32];
 
-/// How a process ends without having been asked.
+/// How a process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Crash {
-    /// The process is killed. What it wrote is there, synced or not, and its port refuses.
+    /// The process is killed. Its writes survive, synced or not, and connections to its port are rejected.
     Kill,
-    /// The machine loses power. What was not synced is lost or torn, and nobody hears a word.
+    /// The machine loses power. Unsynced writes are lost or torn, and its peers are not notified.
     PowerLoss,
 }
 
-/// What is started: a node, when it has joined its cluster; or why not.
+/// The outcome of starting a process: the node once it has joined its cluster, or the startup error.
 #[derive(Default)]
 pub(crate) struct Slot {
     node: OnceLock<Node>,
@@ -65,7 +65,7 @@ impl Slot {
         self.node.get()
     }
 
-    /// Who may call it, once it runs.
+    /// The node's authentication state, once it runs.
     pub(crate) fn identity(&self) -> Option<Arc<Identity>> {
         self.identity.get().cloned()
     }
@@ -81,24 +81,24 @@ impl Slot {
     }
 }
 
-/// What a running process holds of the disk.
+/// The stores that a running process has open.
 type OpenStores = Arc<Mutex<Option<(Arc<LogStore>, Arc<BlockStore>)>>>;
 
 struct Process {
-    /// The first to go: its tasks use the rest.
+    /// Dropped first, because its tasks use the other fields.
     runtime: Stepped,
     slot: Arc<Slot>,
     stores: OpenStores,
-    /// The disk failed under it.
+    /// Set when the process exits, for example after a disk failure.
     ended: Arc<AtomicBool>,
 }
 
-/// The pace of a disk, in milliseconds for each sync.
+/// The duration of a disk sync, in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DiskPace {
-    /// The least.
+    /// The minimum.
     pub(crate) min_ms: u64,
-    /// The most.
+    /// The maximum.
     pub(crate) max_ms: u64,
 }
 
@@ -111,7 +111,7 @@ impl Default for DiskPace {
     }
 }
 
-/// One machine.
+/// A simulated machine.
 pub(crate) struct Machine {
     id: MachineId,
     members: usize,
@@ -121,9 +121,9 @@ pub(crate) struct Machine {
     trace: Arc<Trace>,
     random: Random,
     disk: Arc<FaultDisk>,
-    /// Open across crashes: every save is whole and durable before it returns.
+    /// Stays open across crashes, because every save is atomic and durable before it returns.
     checkpoints: Arc<Mutex<Option<Arc<CheckpointStore>>>>,
-    /// By how much the wall clock is wrong.
+    /// The offset of the wall clock from true time.
     skew_ms: Arc<AtomicI64>,
     free_bytes: Arc<AtomicU64>,
     /// Whether its free space depends on its files; see [`volume`].
@@ -137,7 +137,7 @@ pub(crate) struct Machine {
     process: Option<Process>,
     stopped: bool,
     boots: u64,
-    /// Its connections are encrypted by this, and its disk as well.
+    /// If set, its peer connections use TLS and its disk is encrypted.
     pub(crate) tls: Option<PeerTls>,
     /// Its next process uses the peer protocol of version 0.3.0.
     pub(crate) is_old_version: bool,
@@ -331,7 +331,7 @@ impl Machine {
         }
     }
 
-    /// Lets the process run until `now_ms`, and its disk write. True if the process has ended by itself.
+    /// Runs the process and its disk until `now_ms`. Returns true if the process has exited.
     pub(crate) fn step(&mut self, now_ms: u64) -> bool {
         let Some(process) = &self.process else {
             return false;
@@ -387,7 +387,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Stops the process where it stands, as SIGSTOP does.
+    /// Pauses the process, as SIGSTOP does.
     pub(crate) fn stop(&mut self) {
         if self.process.is_some() {
             event!(self.trace, "machine {} is stopped", self.id);
@@ -395,7 +395,7 @@ impl Machine {
         }
     }
 
-    /// Lets it go on, later than it thinks.
+    /// Resumes a paused process. Its clock jumps forward to `now_ms`.
     pub(crate) fn resume(&mut self, now_ms: u64) {
         if std::mem::take(&mut self.stopped)
             && let Some(process) = &self.process
@@ -405,19 +405,19 @@ impl Machine {
         }
     }
 
-    /// The power goes in the middle of a write of the log or the blocks, after so many more calls of the disk.
+    /// Schedules a power loss during a write to the log or the blocks, after `calls` more disk operations.
     pub(crate) fn cut_power_in_write(&self, calls: u64) {
         event!(self.trace, "machine {} will lose power in a write", self.id);
         self.disk.arm(Fault::PowerCut, calls);
     }
 
-    /// A sync will fail, and the process end for it.
+    /// Makes the next sync fail, which ends the process.
     pub(crate) fn fail_sync(&self) {
         event!(self.trace, "machine {} will fail a sync", self.id);
         self.disk.arm(Fault::SyncError, 0);
     }
 
-    /// Takes back what was armed and has not happened.
+    /// Cancels any scheduled disk fault that has not happened yet.
     pub(crate) fn disarm(&self) {
         self.disk.disarm();
     }
@@ -427,12 +427,12 @@ impl Machine {
         self.disk.has_power()
     }
 
-    /// Every later sync says that it went well and does nothing: a bug that the simulator must find.
+    /// Makes all later syncs report success without doing anything: a bug that the simulator must detect.
     pub(crate) fn ignore_syncs(&self) {
         self.disk.ignore_syncs();
     }
 
-    /// Keeps the whole log in one file: what is lost of its end is then never an end in the middle.
+    /// Stores the whole log in one file, so that lost writes truncate only its tail and never leave a gap.
     pub(crate) fn keep_one_log_file(&mut self) {
         self.log_file_bytes = DISK_BYTES;
     }
@@ -442,7 +442,7 @@ impl Machine {
         self.log_file_bytes = BULK_LOG_FILE_BYTES;
     }
 
-    /// Every sync is what it says again.
+    /// Makes syncs effective again.
     pub(crate) fn heed_syncs(&self) {
         self.disk.heed_syncs();
     }
@@ -470,13 +470,13 @@ impl Machine {
         Err(format!("machine {}: {reason}", self.id))
     }
 
-    /// Whether its node has heard that it was taken out of the cluster.
+    /// Whether its node has learned that it was removed from the cluster.
     pub(crate) fn was_removed(&self) -> bool {
         self.slot()
             .is_some_and(|slot| slot.removed.load(Ordering::Relaxed))
     }
 
-    /// Sets the wall clock wrong by so much.
+    /// Sets the offset of the wall clock from true time.
     pub(crate) fn set_skew(&self, skew_ms: i64) {
         event!(
             self.trace,
@@ -486,14 +486,14 @@ impl Machine {
         self.skew_ms.store(skew_ms, Ordering::Relaxed);
     }
 
-    /// Sets how much room the disk says it has.
+    /// Sets the free space that the disk reports. `None` restores the default.
     pub(crate) fn set_free(&self, bytes: Option<u64>) {
         event!(self.trace, "machine {} has {bytes:?} bytes free", self.id);
         self.free_bytes
             .store(bytes.unwrap_or(DISK_BYTES), Ordering::Relaxed);
     }
 
-    /// Has the node write a checkpoint of each partition, one after the other. Some release all of their log.
+    /// Makes the node checkpoint each partition in sequence. Some partitions also release their whole log.
     pub(crate) fn checkpoint(&self) {
         let Some(process) = &self.process else { return };
         let Some(node) = process.slot.node() else {
@@ -525,23 +525,23 @@ impl Machine {
         self.next_write_ms = self.next_write_ms.min(trace::now_ms() + pace.max_ms);
     }
 
-    /// Whether a process is there.
+    /// Whether a process is running.
     pub(crate) fn runs(&self) -> bool {
         self.process.is_some()
     }
 
-    /// How often it was started.
+    /// The number of times that the machine has started a process.
     pub(crate) fn boots(&self) -> u64 {
         self.boots
     }
 
-    /// The process's slot and runtime, for who calls it.
+    /// The runtime and the slot of the running process, through which clients call it.
     pub(crate) fn door(&self) -> Option<(tokio::runtime::Handle, Arc<Slot>)> {
         let process = self.process.as_ref()?;
         Some((process.runtime.handle().clone(), process.slot.clone()))
     }
 
-    /// The slot of the process that runs.
+    /// The slot of the running process.
     pub(crate) fn slot(&self) -> Option<&Slot> {
         self.process.as_ref().map(|process| &*process.slot)
     }

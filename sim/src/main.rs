@@ -1,8 +1,9 @@
-//! A cluster in one process, on a seed: simulated time, network and disks below the product's own code.
+//! Deterministic simulation of a cluster in one process: production code runs on simulated time, network and disks,
+//! driven by a seed.
 //!
-//! `cargo sim --seeds 1000` runs each seed in a process of its own, because
-//! randomness and what is static belong to a process. The parent (`seeds`) prints what came out, and for a failure
-//! the command that repeats it; the child (`run`) is the simulation. Why it is made so: docs/internals/adr/0014-simulation.md.
+//! `cargo sim --seeds 1000` runs each seed in its own process, because randomness and statics are per process. The
+//! parent (`seeds`) prints the results, and for a failure the command that reproduces it. The child (`run`) is the
+//! simulation. See docs/internals/adr/0014-simulation.md for the design.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -41,7 +42,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-/// In the child's environment: its seed, for `determinism.c` too.
+/// The environment variable that passes the seed to a child. `determinism.c` reads it too.
 const SEED_VARIABLE: &str = "LEVADA_SIM_SEED";
 
 /// Runs a cluster of three nodes in simulated time, with faults, and checks what must hold.
@@ -121,7 +122,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The child: one seed.
+/// Runs one seed, in the child process.
 fn one(args: &Args, seed: u64) -> ExitCode {
     let Some(dir) = &args.dir else {
         eprintln!("give --seed rather than set {SEED_VARIABLE}");
@@ -147,8 +148,8 @@ fn one(args: &Args, seed: u64) -> ExitCode {
         canary: args.canary,
         faults: &args.only,
     };
-    // On a thread of its own: each thread has its own sequence of randomness, and what was drawn before now, for
-    // the arguments and the log, is to change nothing.
+    // Run on a new thread: each thread has its own random sequence, so numbers that were drawn for argument parsing and
+    // logging do not affect the simulation.
     let ran = std::thread::scope(|scope| scope.spawn(|| run::run(options, dir)).join());
     let ran = ran.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     match ran {
@@ -163,8 +164,8 @@ fn one(args: &Args, seed: u64) -> ExitCode {
     }
 }
 
-/// Sends what the nodes say to standard error, if `RUST_LOG` says which of it. `Targets` and not `EnvFilter`: that one
-/// makes hash tables as it goes, and each takes a random number from the simulation.
+/// Sends the nodes' logs to standard error if `RUST_LOG` is set. Uses `Targets` because `EnvFilter` creates hash tables
+/// at run time, and each would consume a random number of the simulation.
 fn show_logs() -> Result<(), Box<dyn std::error::Error>> {
     use tracing_subscriber::layer::SubscriberExt as _;
     use tracing_subscriber::util::SubscriberInitExt as _;

@@ -1,6 +1,5 @@
-//! The faults of a seed: which, when, where and for how long. At most two at a time, and what destroys a copy only
-//! while every node says that it is ready: that is what an operator goes by, and two copies of three lost at once
-//! are lost.
+//! Chooses and injects the faults of a seed, at most two at a time. A fault that destroys a replica is injected only
+//! while every node reports ready: operators rely on that signal, and losing two of three replicas loses data.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -15,17 +14,17 @@ use crate::random::Random;
 use crate::trace::event;
 use crate::world::{Failure, World};
 
-/// Between two faults, in milliseconds.
+/// The delay between two faults, in milliseconds.
 const PAUSE_MS: RangeInclusive<u64> = 300..=4_000;
 /// The duration of a hung sync: long enough for the node to transfer its leaderships.
 const STALL_MS: u64 = 9_000;
-/// A fault lasts so long.
+/// The duration of a fault, in milliseconds.
 const LASTS_MS: RangeInclusive<u64> = 50..=6_000;
-/// Before a process that ended by itself is started again.
+/// The delay before a process that exited is restarted.
 const RESTART_MS: RangeInclusive<u64> = 10..=2_000;
 /// Restarted nodes are connected after this time, which is far below an election timeout.
 const CONNECT_TIME: Duration = Duration::from_millis(40);
-/// Faults at one time.
+/// The maximum number of concurrent faults.
 const AT_ONCE_MAX: usize = 2;
 /// The sizes of clock jumps: beyond a visibility timeout, a deduplication interval, and every retention period.
 const SKEWS_MS: [RangeInclusive<u64>; 3] = [
@@ -34,7 +33,7 @@ const SKEWS_MS: [RangeInclusive<u64>; 3] = [
     86_400_000..=400 * 86_400_000,
 ];
 
-/// What can happen.
+/// The kinds of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Kind {
     Kill,
@@ -70,12 +69,12 @@ pub(crate) enum Kind {
     /// All nodes restart from an old checkpoint, and the catalog elects its leader first. Workers then start while their
     /// node's other replicas lag.
     CatalogFirst,
-    /// No fault of the world but of a broker: see [`Canary::EarlyAnswers`].
+    /// An injected broker bug rather than an environmental fault: see [`Canary::EarlyAnswers`].
     #[value(skip)]
     EarlyAnswers,
 }
 
-/// A bug that is put in, and must be found.
+/// A deliberately injected bug that the invariants must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Canary {
     /// No sync ever does anything, so that a power loss leaves any mixture.
@@ -128,7 +127,7 @@ const KINDS: [Kind; 24] = [
     Kind::OldVersion,
 ];
 
-/// How a fault ends.
+/// The action that ends a fault.
 #[derive(Clone, Copy, Debug)]
 enum Remedy {
     Start(MachineId),
@@ -138,19 +137,19 @@ enum Remedy {
     Room(MachineId),
     SetClock(MachineId),
     Upgrade(MachineId),
-    /// Takes the power from all.
+    /// Cuts the power of all machines, and restarts them.
     Reckon,
-    /// The same, and then this machine starts an election in the catalog.
+    /// Like `PowerCycleAll`, after which this machine starts an election in the catalog.
     RestartAndElect(MachineId),
 }
 
-/// Who does it.
+/// The fault injector.
 pub(crate) struct Nemesis {
     random: Random,
     next_ms: u64,
     remedies: Vec<(u64, Remedy)>,
     kinds: Vec<Kind>,
-    /// What destroys copies waits until every node says that another can be spared, and comes at that very moment.
+    /// A destructive fault that is pending. It is injected as soon as every node reports ready.
     waiting: Option<(Kind, MachineId)>,
     incident: Option<Incident>,
     /// The one machine whose clock jumps, so that wrong clocks stay a minority.
@@ -159,8 +158,8 @@ pub(crate) struct Nemesis {
 }
 
 impl Nemesis {
-    /// With the faults that a seed chooses of `of`, or of all: some seeds have few kinds, so that each meets the others
-    /// unmixed too.
+    /// Uses the fault kinds in `of`, or a random subset of all kinds if `of` is empty. Some seeds get few kinds, so
+    /// that each kind is also tested with little interference.
     pub(crate) fn new(seed: u64, of: &[Kind]) -> Self {
         let mut random = Random::of(seed, "nemesis");
         let share = random.within(200..=1_000);
@@ -191,7 +190,7 @@ impl Nemesis {
         self
     }
 
-    /// The one that brings a canary's bug to light.
+    /// Creates a nemesis with the fault that exposes a canary's bug.
     pub(crate) fn of_canary(seed: u64, canary: Canary) -> Self {
         let kinds: &[Kind] = match canary {
             Canary::LyingDisks => &[Kind::PowerLossOfAll],
@@ -208,7 +207,7 @@ impl Nemesis {
         Self::new(seed, kinds)
     }
 
-    /// A process has ended by itself, its disk having failed.
+    /// Schedules the restart of a process that exited after a disk failure.
     pub(crate) fn ended(&mut self, world: &mut World, machine: MachineId) -> io::Result<()> {
         let how = if world.machines[machine].has_power() {
             Crash::Kill
@@ -221,7 +220,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Ends what is due to end, and starts again what did not start; does no harm.
+    /// Ends the faults that have expired, and restarts nodes that failed to start. Injects no new faults.
     pub(crate) fn mend(&mut self, world: &mut World) -> io::Result<()> {
         let now_ms = world.now_ms;
         let (due, later) = std::mem::take(&mut self.remedies)
@@ -234,7 +233,7 @@ impl Nemesis {
         self.restart_the_failed(world)
     }
 
-    /// Mends what is due, and does what is due.
+    /// Ends the faults that have expired, and injects those that are due.
     pub(crate) fn act(&mut self, world: &mut World) -> Result<(), Failure> {
         self.mend(world)?;
         self.continue_incident(world)?;
@@ -260,12 +259,12 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Whether an incident is under way. The operator waits for its end.
+    /// Whether an incident is in progress. The operator waits for its end.
     pub(crate) fn has_incident(&self) -> bool {
         self.incident.is_some()
     }
 
-    /// A node that did not start is tried again, as whoever runs it would.
+    /// Restarts nodes that failed to start, as a process supervisor would.
     fn restart_the_failed(&mut self, world: &mut World) -> io::Result<()> {
         for machine in 0..world.machines.len() {
             let failed = world.machines[machine]
@@ -309,7 +308,7 @@ impl Nemesis {
                 world.machines[machine].cut_power_in_write(calls);
             }
             Kind::FailedSync => world.machines[machine].fail_sync(),
-            // No fault, but what faults are to meet: a purged log, and snapshots instead of entries.
+            // Not a fault, but a state that faults should meet: a purged log, and snapshots instead of entries.
             Kind::Checkpoint => world.machines[machine].checkpoint(),
             Kind::CatalogFirst => {
                 world.machines.iter().for_each(|m| m.checkpoint());
@@ -356,7 +355,7 @@ impl Nemesis {
                 return self.destroy(world);
             }
             Kind::EarlyAnswers => {
-                // What comes after it is honest, or the others would find more than the lost end.
+                // Only without other faults, so that the lost log tail is the only damage that the invariants can find.
                 if self.remedies.is_empty() && world.ready().is_ok() {
                     event!(world.trace, "every node answers before it syncs");
                     world.machines.iter().for_each(|m| m.ignore_syncs());
@@ -382,7 +381,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Destroys a copy if one is to be, and each node says that it can be spared.
+    /// Injects the pending destructive fault, if there is one and every node reports ready.
     fn destroy(&mut self, world: &mut World) -> io::Result<()> {
         let is_time = self.waiting.is_some()
             && self.remedies.is_empty()
@@ -495,7 +494,7 @@ impl Nemesis {
 fn apply(world: &mut World, remedy: Remedy) -> io::Result<()> {
     let now_ms = world.now_ms;
     match remedy {
-        // Unless it has left meanwhile.
+        // The machine may have left the cluster in the meantime.
         Remedy::Start(machine) => {
             if world.members.contains(&machine) {
                 world.start(machine)?;

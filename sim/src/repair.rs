@@ -1,4 +1,4 @@
-//! The `repair` workload: five nodes restart in turn, two die in sequence, and both return.
+//! The `repair` workload: five nodes restart one at a time, two die in sequence, and both return.
 //!
 //! The core workload and its invariants run throughout. Other faults hit the live nodes while replicas move, and some of
 //! them outlast the repair delay too.
@@ -37,7 +37,7 @@ pub(crate) const FAULTS: [Kind; 12] = [
 const REPLICAS: usize = 3;
 /// The downtime of each node in the rolling restart. Together they exceed the repair delay.
 const RESTART_MS: u64 = 700;
-/// Without faults, replicas reach their places within this time.
+/// Without faults, replica placement settles within this time.
 const SETTLE_MS_MAX: u64 = 45_000;
 const CHECK_INTERVAL_MS: u64 = 100;
 

@@ -1,4 +1,4 @@
-//! One seed, from empty disks to the last look at the invariants.
+//! Runs one seed, from empty disks to the final check of the invariants.
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -12,18 +12,18 @@ use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
 use crate::{backups, creation, receives, repair, scrub, tiering, workload};
 
-/// A cluster forms within this time, and comes back within it when all is healed.
+/// The time limit for a cluster to form, or to recover after all faults have ended.
 const READY_MS_MAX: u64 = 120_000;
-/// Every queue is empty this long after, at the latest.
+/// The time limit for draining all queues after the last send.
 const DRAINED_MS_MAX: u64 = 120_000;
-/// Nothing was received for so long: the queues are empty. Longer than a visibility timeout.
+/// The queues count as empty after this long without a client event. Longer than a visibility timeout.
 const QUIET_MS: u64 = 5_000;
 /// Service workers drain within this time. It exceeds their longest backoff and visibility timeout.
 const SERVICES_MS_MAX: u64 = 240_000;
 /// How often their progress is checked.
 const CHECK_INTERVAL_MS: u64 = 500;
 
-/// What the clients do.
+/// The workloads that the clients can run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Workload {
     /// Queues, streams, tables, topics and keys, through the broker.
@@ -55,38 +55,38 @@ impl Workload {
     }
 }
 
-/// What a run is to be.
+/// The options of a run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options<'a> {
-    /// Decides everything.
+    /// Determines the whole run.
     pub(crate) seed: u64,
     pub(crate) workload: Workload,
     /// Whether tiered storage is enabled.
     pub(crate) tiering: bool,
-    /// For how long faults happen.
+    /// The duration of the fault phase.
     pub(crate) fault_ms: u64,
     /// Print every event.
     pub(crate) prints: bool,
-    /// A bug that must be found. Every promise that it breaks is gathered.
+    /// A bug to inject. All invariants that it violates are collected.
     pub(crate) canary: Option<Canary>,
-    /// The faults to choose from; none for all.
+    /// The faults to choose from. Empty means all.
     pub(crate) faults: &'a [Kind],
 }
 
-/// What a run was.
+/// The result of a successful run.
 #[derive(Debug)]
 pub(crate) struct Report {
-    /// Over everything that happened.
+    /// The hash of the whole trace.
     pub(crate) hash: u64,
     /// Simulated time.
     pub(crate) simulated_ms: u64,
-    /// Faults.
+    /// The number of injected faults.
     pub(crate) faults: u64,
-    /// Events that the invariants saw.
+    /// The number of events that the invariants observed.
     pub(crate) events: u64,
 }
 
-/// Runs a seed in an empty directory. Only once in a process: what is static would be another the second time.
+/// Runs a seed in an empty directory. Call it only once per process, because statics would differ in a second run.
 pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
     let has_services = options.workload.has_services();
     let has_stacks = options.workload == Workload::Stacks;
@@ -196,7 +196,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
     })
 }
 
-/// From the first start to the last look.
+/// Starts the cluster, runs the workload under faults, and performs the final checks.
 fn live(
     world: &mut World,
     nemesis: &mut Nemesis,
@@ -342,8 +342,8 @@ fn until_ready(
     Ok(())
 }
 
-/// Has every queue emptied and the stream and the leases read, and waits until nothing is on its way between partitions and
-/// every replica has applied the same.
+/// Waits until every queue is empty, the stream and the leases have been read, no message is in transit between
+/// partitions, and all replicas have converged.
 fn drain(world: &mut World, nemesis: &mut Nemesis, changes: &mut Changes) -> Result<(), Failure> {
     let deadline = world.now_ms + DRAINED_MS_MAX;
     loop {
@@ -371,7 +371,7 @@ fn drain(world: &mut World, nemesis: &mut Nemesis, changes: &mut Changes) -> Res
         }
         tick(world, nemesis)?;
         nemesis.mend(world)?;
-        // Who was taken out may hear of it only now.
+        // A removed machine may learn of its removal only now.
         changes.act(world)?;
     }
 }

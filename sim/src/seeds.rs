@@ -1,4 +1,4 @@
-//! The parent: runs seeds, each in a process of its own, and says what came out.
+//! The parent process: runs each seed in a child process and prints the results.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,9 +12,9 @@ use clap::ValueEnum as _;
 use crate::run::Report;
 use crate::{Args, SEED_VARIABLE};
 
-/// A child's exit status when a promise was broken.
+/// A child's exit status when an invariant was violated.
 pub(crate) const BROKEN: u8 = 2;
-/// Where simulated disks are, if it is there: nothing of them is to reach a real disk.
+/// The directory for simulated disks, if it exists, so that they cause no real disk I/O.
 const MEMORY_DIR: &str = "/dev/shm";
 
 /// A report as the child prints it.
@@ -36,7 +36,7 @@ fn parse(line: &str) -> Option<Report> {
     words.next().is_none().then_some(report)
 }
 
-/// Runs what was asked for.
+/// Runs all requested seeds.
 pub(crate) fn run_all(args: &Args) -> ExitCode {
     let begun = Instant::now();
     let (first, count) = args.seed.map_or((args.first, args.seeds), |seed| (seed, 1));
@@ -99,11 +99,11 @@ pub(crate) fn run_all(args: &Args) -> ExitCode {
     }
 }
 
-/// What a person types to see the failure again.
+/// The command line that reproduces a seed.
 fn command(args: &Args, seed: u64) -> String {
     let mut command = format!(
         "{} --seed {seed} --fault-secs {} --trace",
-        // A build with other features may take another course.
+        // Use the same binary, because a build with other features may behave differently.
         std::env::args().next().unwrap_or_default(),
         args.fault_secs
     );
@@ -117,7 +117,7 @@ fn command(args: &Args, seed: u64) -> String {
     command
 }
 
-/// What the child is told as well.
+/// The options that are passed on to the child.
 fn shared_options(args: &Args) -> Vec<String> {
     let name = |value: Option<clap::builder::PossibleValue>| {
         value.map_or_else(String::new, |value| value.get_name().to_owned())
@@ -139,7 +139,7 @@ fn shared_options(args: &Args) -> Vec<String> {
     options
 }
 
-/// One seed, or the same seed twice.
+/// Runs one seed, twice if determinism is checked.
 fn run_one(args: &Args, seed: u64) -> Result<(Report, Duration), String> {
     let begun = Instant::now();
     let report = run_child(args, seed)?;
@@ -183,8 +183,8 @@ fn spawn(args: &Args, seed: u64, dir: &Path) -> io::Result<std::process::Output>
     let mut child = Command::new(std::env::current_exe()?);
     child
         .env(SEED_VARIABLE, seed.to_string())
-        // Errors are made by the thousand here; a picture of the stack for each takes longer than the seed. Panics
-        // still have theirs.
+        // A run creates thousands of errors, and capturing their backtraces would take longer than the run itself.
+        // Panics still have backtraces.
         .env("RUST_LIB_BACKTRACE", "0")
         .arg("--fault-secs")
         .arg(args.fault_secs.to_string())

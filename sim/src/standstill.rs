@@ -1,5 +1,5 @@
-//! Why a cluster stands still: each group as each of its replicas sees itself, and which majority is missing. It is what
-//! a failed run ends with, so that it says what to look at without being repeated.
+//! Explains why a cluster is stuck: prints each replica's view of its Raft group, and which majority is missing. A
+//! failed run ends with this dump, so that it can be diagnosed without a rerun.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use levada_types::{NodeId, PartitionId};
 use crate::net::MachineId;
 use crate::world::World;
 
-/// The state of the world's groups, to be printed.
+/// Displays the state of all Raft groups.
 pub(crate) struct Standstill<'a>(pub(crate) &'a World);
 
 type Replica = (MachineId, NodeId, GroupDetail);

@@ -15,7 +15,7 @@ pub(crate) struct Stepped {
 }
 
 impl Stepped {
-    /// Begins at a moment of simulated time.
+    /// Creates a runtime whose clock starts at the simulated time `now_ms`.
     pub(crate) fn new(now_ms: u64) -> io::Result<Self> {
         let runtime = Builder::new_current_thread()
             .enable_time()
@@ -33,14 +33,14 @@ impl Stepped {
         self.begun + Duration::from_millis(now_ms.saturating_sub(self.begun_ms))
     }
 
-    /// Lets its tasks run until time has come to `now_ms`; each timer on the way fires at its own moment.
+    /// Runs the tasks until `now_ms`. Each timer fires at its own deadline.
     pub(crate) fn step(&self, now_ms: u64) {
         let at = self.at(now_ms);
         self.runtime
             .block_on(async { tokio::time::sleep_until(at).await });
     }
 
-    /// As a process that was stopped finds it: time has passed without it, and every timer is late.
+    /// Advances the clock without running tasks, as for a paused process. All timers in between fire late.
     pub(crate) fn leap(&self, now_ms: u64) {
         let at = self.at(now_ms);
         self.runtime.block_on(async {
@@ -48,12 +48,12 @@ impl Stepped {
         });
     }
 
-    /// To spawn from elsewhere.
+    /// A handle for spawning tasks from other runtimes.
     pub(crate) fn handle(&self) -> &Handle {
         self.runtime.handle()
     }
 
-    /// Spawns a task that nobody waits for.
+    /// Spawns a detached task.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(task);
     }

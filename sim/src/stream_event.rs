@@ -1,101 +1,101 @@
-//! What was seen of the stream, as the invariants are told of it.
+//! The events of the stream workload, as the invariants observe them.
 
 use levada_engine::proto::ShardRow;
 
 use crate::net::MachineId;
 
-/// One thing that was seen. Moments are simulated milliseconds.
+/// An observed event of the stream. Times are in simulated milliseconds.
 #[derive(Clone, Debug)]
 pub(crate) enum StreamEvent {
-    /// Records leave their producer, for the first time or again.
+    /// A producer starts or retries a put.
     PutBegun {
-        /// In the order of the call.
+        /// The records, in request order.
         records: Vec<Sent>,
     },
     /// A record was acknowledged.
     PutAcknowledged {
-        /// The record.
+        /// The record number.
         number: u64,
         /// Its partition key.
         key: u64,
-        /// Where it is, as the answer says.
+        /// The sequence number in the response.
         sequence: Sequence,
-        /// When the answer came.
+        /// When the response arrived.
         at_ms: u64,
     },
-    /// A node told what the stream consists of.
+    /// A node described the stream's shards.
     Described {
-        /// Which node's machine.
+        /// The machine that responded.
         machine: MachineId,
         /// The version of the stream's row.
         version: u64,
-        /// Those that users can see, by number.
+        /// The shards that users can see, sorted by number.
         shards: Vec<ShardRow>,
     },
     /// A shard was read.
     Read {
-        /// By whom.
+        /// The reader.
         reader: Reader,
-        /// At which machine.
+        /// The machine that served the read.
         machine: MachineId,
         /// The shard's number.
         shard: u32,
-        /// The position that was asked for; 0 for the first there is.
+        /// The requested position. 0 means the oldest record.
         from: u64,
-        /// In the order of the answer.
+        /// The records, in response order.
         records: Vec<Seen>,
-        /// The position to go on from, as the answer says.
+        /// The position at which the response says to continue.
         next: u64,
-        /// The shard is closed and was read to its end, as the answer says.
+        /// Whether the response reports the end of a closed shard.
         at_end: bool,
-        /// When the answer came.
+        /// When the response arrived.
         at_ms: u64,
     },
-    /// It was asked where a shard begins and ends, and where what came since a time begins.
+    /// A reader queried a shard's first and next positions, and the position for a timestamp.
     Searched {
         /// The shard's number.
         shard: u32,
-        /// When the question had left.
+        /// When the request was sent.
         begun_ms: u64,
-        /// Since when, on the cluster's clock.
+        /// The requested timestamp, on the cluster's clock.
         since_ms: Option<u64>,
         /// The first position that may be read.
         horizon: u64,
         /// The position that the next record gets.
         next: u64,
-        /// The first position of what came at that time or later.
+        /// The position of the first record that arrived at or after `since_ms`.
         since: u64,
     },
-    /// All is healed, and every shard was read from its beginning to its end at one machine.
+    /// After all faults ended, every shard was read completely through one machine.
     Swept {
-        /// Which.
+        /// The machine.
         machine: MachineId,
     },
 }
 
-/// A record as its producer has it.
+/// A record as its producer sent it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sent {
-    /// The record.
+    /// The record number.
     pub(crate) number: u64,
     /// Its partition key.
     pub(crate) key: u64,
-    /// Of all of its bytes.
+    /// The hash of its data.
     pub(crate) digest: u64,
 }
 
 /// A record as a reader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Seen {
-    /// Where in its shard.
+    /// Its position in the shard.
     pub(crate) position: u64,
     /// When it arrived, on the cluster's clock.
     pub(crate) arrived_ms: u64,
-    /// What it is.
+    /// Its content.
     pub(crate) sent: Sent,
 }
 
-/// A sequence number: they compare as the gateway's digits do.
+/// A sequence number. It sorts like the decimal string that the API returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sequence {
     /// When the shard was opened, in seconds since the epoch.
@@ -106,11 +106,11 @@ pub(crate) struct Sequence {
     pub(crate) shard: u32,
 }
 
-/// Who reads.
+/// The client that reads a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reader {
-    /// One that follows the stream while faults happen.
+    /// A reader that follows the stream during the faults.
     Follower(u64),
-    /// The one that reads everything at one machine when all is healed.
+    /// The reader that reads everything through each machine after all faults have ended.
     Sweeper,
 }

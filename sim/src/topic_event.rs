@@ -1,120 +1,120 @@
-//! What was seen of the topics, as the invariants are told of it. What came before what is the order of the events.
+//! The events of the topic workload, as the invariants observe them. Their order defines what happened before what.
 
 use levada_types::PartitionId;
 
-/// One thing that was seen.
+/// An observed event of a topic.
 #[derive(Clone, Debug)]
 pub(crate) enum TopicEvent {
-    /// A subscribe leaves for the first time, or again because nobody had answered.
+    /// A client starts a subscribe, or retries one that got no response.
     SubscribeBegun {
-        /// The queue that is to be a topic's subscriber.
+        /// The queue to subscribe.
         queue: &'static str,
     },
-    /// A subscribe was answered: there is such a subscription, and every part knows it.
+    /// A subscribe was acknowledged: the subscription exists, and every topic partition knows it.
     Subscribed {
         /// The subscriber.
         queue: &'static str,
-        /// The subscription's number, which no other ever has.
+        /// The subscription's number, which is never reused.
         subscription: u64,
-        /// The filter that it has.
+        /// The subscription's filter.
         filter: Filter,
     },
-    /// A subscription is to have another filter. It leaves until it is answered.
+    /// A client starts to change a subscription's filter. It retries until it succeeds.
     FilterBegun {
-        /// Which.
+        /// The subscription's number.
         subscription: u64,
-        /// The other one.
+        /// The new filter.
         filter: Filter,
     },
-    /// The filter was changed, and every part knows.
+    /// A filter change was acknowledged, and every topic partition knows it.
     FilterSet {
-        /// Of which subscription.
+        /// The subscription's number.
         subscription: u64,
     },
-    /// A subscription is to go. It leaves until it is answered.
+    /// A client starts an unsubscribe. It retries until it succeeds.
     UnsubscribeBegun {
-        /// Which.
+        /// The subscription's number.
         subscription: u64,
     },
-    /// It is gone, and every part knows.
+    /// An unsubscribe was acknowledged, and every topic partition knows it.
     Unsubscribed {
-        /// Which.
+        /// The subscription's number.
         subscription: u64,
     },
-    /// A message leaves its publisher, for the first time or again.
+    /// A publisher starts or retries a publish.
     PublishBegun {
-        /// The message; on a FIFO topic its deduplication id, too.
+        /// The message number. On a FIFO topic it is also the deduplication ID.
         number: u64,
         /// The topic's name.
         topic: &'static str,
     },
-    /// A node has decided who is to get a message, and tells a part. Of several times for one id only the last may have had
-    /// an effect.
+    /// A node has chosen a message's recipients, and sends it to a topic partition. If this repeats for one ID, only
+    /// the last time can have taken effect.
     Addressed {
-        /// The message.
+        /// The message number.
         number: u64,
-        /// The head of the id of this try.
+        /// The first 8 bytes of this attempt's message ID.
         id: u64,
-        /// Who is to get it.
+        /// The recipients.
         to: Vec<Address>,
     },
     /// A message was acknowledged.
     PublishAcknowledged {
-        /// The message.
+        /// The message number.
         number: u64,
-        /// FIFO: its group.
+        /// The message group, on a FIFO topic.
         group: Option<u64>,
-        /// The head of the id that it has, which may be that of an earlier try.
+        /// The first 8 bytes of the message ID, which may be that of an earlier attempt.
         id: u64,
-        /// Where it is in its part of the topic.
+        /// Its position in the topic partition.
         position: u64,
     },
-    /// A queue gave copies of messages.
+    /// A receive from a subscribed queue returned messages.
     Arrived {
         /// The queue.
         queue: &'static str,
-        /// In the order of the answer.
+        /// The messages, in response order.
         copies: Vec<Arrival>,
     },
 }
 
-/// Where one copy of a message goes.
+/// One recipient of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Address {
     /// The queue.
     pub(crate) queue: &'static str,
-    /// For which subscription.
+    /// The subscription's number.
     pub(crate) subscription: u64,
-    /// In which form.
+    /// Which of the message's two payload variants the queue gets.
     pub(crate) form: u8,
 }
 
-/// A copy of a message, as it was received.
+/// A published message, as it was received from a queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrival {
-    /// The message.
+    /// The message number.
     pub(crate) number: u64,
-    /// In which form.
+    /// The payload variant.
     pub(crate) form: u8,
-    /// For which subscription.
+    /// The subscription's number.
     pub(crate) subscription: u64,
-    /// Where the message is in its part of the topic, as the copy says.
+    /// The position in the topic partition, according to the payload.
     pub(crate) published_at: u64,
-    /// FIFO: its group.
+    /// The message group, on a FIFO topic.
     pub(crate) group: Option<u64>,
-    /// Where the copy is in the queue.
+    /// Its partition and position in the queue.
     pub(crate) place: (PartitionId, u64),
 }
 
-/// Which messages a subscription lets through: about half of all, and of two filters not the same half.
+/// A subscription filter. Each matches a different half of the messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Filter(pub(crate) u64);
 
 impl Filter {
-    /// So many there are.
+    /// The number of distinct filters.
     pub(crate) const COUNT: u64 = 4;
 
-    /// Whether a message is for whoever has this filter.
+    /// Whether the filter matches the message with this number.
     pub(crate) fn lets_through(self, number: u64) -> bool {
         (number >> (self.0 % Self::COUNT)) & 1 == 0
     }

@@ -1,5 +1,5 @@
-//! What happened, as one hash over everything in order: the same seed must give the same. With `--trace` the
-//! events are also printed, each with its moment.
+//! A running hash of everything that happens, in order. The same seed must produce the same hash. With `--trace`, each
+//! event is also printed with its time.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -26,7 +26,7 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// Of nothing yet.
+    /// Creates an empty trace.
     pub(crate) fn new(prints: bool) -> Self {
         Self {
             hasher: Mutex::new(DefaultHasher::new()),
@@ -34,7 +34,7 @@ impl Trace {
         }
     }
 
-    /// Something worth reading.
+    /// Hashes an event, and prints it if printing is enabled.
     pub(crate) fn event(&self, what: fmt::Arguments<'_>) {
         let line = format!("{:>8} {what}", now_ms());
         if self.prints {
@@ -43,7 +43,7 @@ impl Trace {
         self.bytes(0, line.as_bytes());
     }
 
-    /// Bytes on the network or anywhere else, too many to be read.
+    /// Hashes bulk data, such as network traffic, without printing it.
     pub(crate) fn bytes(&self, channel: u64, bytes: &[u8]) {
         let mut hasher = self.hasher.lock().unwrap_or_else(PoisonError::into_inner);
         hasher.write_u64(now_ms());
@@ -58,7 +58,7 @@ impl Trace {
     }
 }
 
-/// `event!(trace, "...")`.
+/// Records a formatted event: `event!(trace, "...")`.
 macro_rules! event {
     ($trace:expr, $($what:tt)*) => { $trace.event(format_args!($($what)*)) };
 }

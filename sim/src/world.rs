@@ -1,6 +1,7 @@
-//! The machines, the network between them and the clients before them, moved together one millisecond at a time.
+//! The machines, the network and the clients, advanced together one millisecond at a time.
 //!
-//! Within a tick the machines run in turn; what they send arrives in a later tick. Nothing here draws on real time.
+//! Within a tick the machines run sequentially, and what they send arrives in a later tick. Nothing here depends on
+//! real time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -23,43 +24,43 @@ use crate::tiering::references::{self, References};
 use crate::trace::{self, Trace, event};
 use crate::workload::{Access, Shared, held_by};
 
-/// Machines of which a cluster is made.
+/// The initial number of cluster members.
 pub(crate) const FIRST_MEMBERS: usize = 3;
-/// All machines. The others are empty until an operator adds them.
+/// The total number of machines. The spare ones are empty until the operator adds them.
 const MACHINES: usize = 4;
-/// Partitions beside the catalog.
+/// The number of partitions, excluding the catalog.
 const PARTITIONS: u32 = 3;
-/// The same with services, whose runs are longer.
+/// The number of partitions in workloads with services, whose runs are longer.
 const SERVICE_PARTITIONS: u32 = 2;
-/// Replicas are looked at this often, in milliseconds.
+/// The interval between samples of the replicas, in milliseconds.
 const LOOK_EVERY_MS: u64 = 20;
 const SERVICE_LOOK_EVERY_MS: u64 = 200;
-/// The state is hashed at one entry of so many.
+/// A replica's state is hashed only at applied indexes that are multiples of this.
 const HASH_EVERY: u64 = 4;
 
-/// A promise that was broken, or a cluster that does not come back.
+/// Why a run failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// An invariant does not hold.
     #[error("broken: {promise}: {what}")]
     Broken {
-        /// The promise.
+        /// The violated invariant.
         promise: &'static str,
-        /// What was seen.
+        /// What was observed.
         what: String,
     },
-    /// What a canary broke, and what ended it.
+    /// The violations that a canary caused, and the error that ended the run.
     #[error("{list}{ended}", list = list(.broken))]
     Gathered {
-        /// The promises, and what was seen of each.
+        /// Each violated invariant, with what was observed.
         broken: Vec<(&'static str, String)>,
-        /// What kept the run from its end, if anything did.
+        /// The error that ended the run early, or an empty string.
         ended: String,
     },
-    /// All is healed and the cluster does not work.
+    /// The cluster makes no progress although all faults have ended.
     #[error("stuck: {0}")]
     Stuck(String),
-    /// The simulator itself could not go on.
+    /// The simulator itself failed.
     #[error("the simulator failed: {0}")]
     Io(#[from] io::Error),
 }
@@ -71,7 +72,7 @@ fn list(broken: &[(&'static str, String)]) -> String {
         .collect()
 }
 
-/// Numbers a machine's copies of a partition, one after the other.
+/// Numbers a machine's successive replicas of a partition, and detects their removal.
 #[derive(Default)]
 struct Copies {
     last: BTreeMap<(MachineId, PartitionId), (Weak<Group>, u64)>,
@@ -89,7 +90,7 @@ impl Copies {
         *number
     }
 
-    /// What the machine had a copy of when it was last looked at, and has not now.
+    /// The partitions whose replicas have been removed from the machine since the last call.
     fn gone(&mut self, machine: MachineId, groups: &[Arc<Group>]) -> Vec<PartitionId> {
         let now: BTreeSet<PartitionId> = groups.iter().map(|group| group.id()).collect();
         let here = self.here.entry(machine).or_default();
@@ -108,7 +109,7 @@ pub(crate) struct World {
     pub(crate) trace: Arc<Trace>,
     pub(crate) network: Arc<Network>,
     pub(crate) machines: Vec<Machine>,
-    /// Those that are members of the cluster, or on their way in or out.
+    /// The machines that are members of the cluster, or are joining or leaving it.
     pub(crate) members: BTreeSet<MachineId>,
     pub(crate) clients: Stepped,
     pub(crate) shared: Arc<Shared>,
@@ -120,10 +121,10 @@ pub(crate) struct World {
     invariants: Vec<Box<dyn Invariant>>,
     /// By machine, then by partition: the entry at which the state was last hashed.
     hashed: Vec<Vec<u64>>,
-    /// Who has left since the last tick.
+    /// The machines that have left since the last tick.
     left: Vec<MachineId>,
     pub(crate) events: u64,
-    /// Broken promises are gathered, each once, and end nothing.
+    /// If set, each violated invariant is recorded once and the run continues.
     pub(crate) gathers: bool,
     pub(crate) broken: Vec<(&'static str, String)>,
 }
@@ -244,13 +245,13 @@ impl World {
         Ok(())
     }
 
-    /// A machine is no member any more.
+    /// Records that a machine has left the cluster.
     pub(crate) fn leave(&mut self, machine: MachineId) {
         self.members.remove(&machine);
         self.left.push(machine);
     }
 
-    /// Moves time by a millisecond. Answers the machines whose processes have ended by themselves.
+    /// Advances time by a millisecond. Returns the machines whose processes have exited.
     pub(crate) fn tick(&mut self) -> Result<Vec<MachineId>, Failure> {
         self.now_ms += 1;
         trace::set_now(self.now_ms);
@@ -308,7 +309,7 @@ impl World {
         Ok(())
     }
 
-    /// Looks at every replica. The state is hashed where its last entry is a multiple of `hash_every`.
+    /// Samples every replica. Its state is hashed if its applied index is a multiple of `hash_interval`.
     fn look(&mut self, hash_every: u64) -> Result<(), Failure> {
         let mut seen = Vec::new();
         for (id, machine) in self.machines.iter().enumerate() {
@@ -361,7 +362,7 @@ impl World {
         Ok(())
     }
 
-    /// What each replica of the leases' table holds.
+    /// Reports the contents of each replica of the lease table to the invariants.
     fn look_at_leases(&mut self) -> Result<(), Failure> {
         let mut seen = Vec::new();
         for &machine in &self.members {
@@ -391,7 +392,7 @@ impl World {
         self.judge(|invariant| invariant.see(event))
     }
 
-    /// Asks every invariant for the last time.
+    /// Runs the final check of every invariant.
     pub(crate) fn end(&mut self) -> Result<(), Failure> {
         self.look(1)?;
         self.look_at_leases()?;
@@ -400,7 +401,7 @@ impl World {
         Ok(())
     }
 
-    /// Hears every invariant whose promise was not broken before.
+    /// Runs a check on every invariant that has not been violated yet.
     fn judge(
         &mut self,
         ask: impl Fn(&mut dyn Invariant) -> invariants::Verdict,
@@ -421,7 +422,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether every node runs, votes in each of its partitions, and knows a leader that lives. Else why not.
+    /// Checks that every node runs, votes in each of its partitions, and knows a live leader.
     pub(crate) fn ready(&self) -> Result<(), String> {
         for id in &self.members {
             let slot = self.machines[*id]
@@ -455,7 +456,7 @@ impl World {
         indexes.len() == count && indexes.values().all(|of_it| of_it.len() == 1)
     }
 
-    /// Whether nothing is on its way from one partition to another, as far as any replica knows.
+    /// Whether every replica's outbox is empty, so that no message is in transit between partitions.
     pub(crate) fn is_shipped(&self) -> bool {
         self.members.iter().all(|machine| {
             let slot = self.machines[*machine].slot();
@@ -469,7 +470,7 @@ impl World {
         })
     }
 
-    /// Whether a member knows of a change of members that is under way.
+    /// Whether any member knows of a membership change in progress.
     pub(crate) fn is_changing(&self) -> bool {
         self.members.iter().any(|machine| {
             let slot = self.machines[*machine].slot();

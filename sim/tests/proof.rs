@@ -1,6 +1,6 @@
-//! The simulator proves itself: the same seed does the same, and a bug that is put in is found, by the promise that it
-//! breaks. And seeds that found a bug once: what they did is named here, because a seed means another course as soon as
-//! anything changes.
+//! Tests of the simulator itself: a seed is deterministic, and each injected bug violates the expected invariant.
+//! Regression tests name the faults that exposed a bug rather than a seed, because any code change alters a seed's
+//! schedule.
 
 use std::process::Command;
 
@@ -28,7 +28,7 @@ fn simulate_with_log(args: &[&str], log: Option<&str>) -> Ran {
     }
 }
 
-/// The hash over everything that happened.
+/// The trace hash of a run.
 fn hash(ran: &Ran) -> &str {
     assert!(ran.succeeded, "{}", ran.said);
     let (_, after) = ran.said.split_once(": ").expect("a seed's line");
@@ -37,25 +37,25 @@ fn hash(ran: &Ran) -> &str {
 }
 
 #[test]
-fn a_seed_does_the_same_twice_and_every_promise_holds() {
+fn same_seed_is_deterministic_and_satisfies_all_invariants() {
     let args = ["--seeds", "2", "--fault-secs", "10", "--check-determinism"];
     let ran = simulate(&args);
     assert!(ran.succeeded, "{}", ran.said);
 }
 
-/// Else what is seen with the log is not what is to be understood.
+/// Otherwise a failure could not be debugged with logging enabled.
 #[test]
-fn the_log_changes_nothing() {
+fn enabling_logs_does_not_change_the_trace_hash() {
     let args = ["--seed", "2", "--fault-secs", "3"];
     let silent = simulate(&args);
     let loud = simulate_with_log(&args, Some("info,levada=debug"));
     assert_eq!(hash(&silent), hash(&loud));
 }
 
-/// Else the seeds would say nothing of a group under load (ADR 46).
+/// Ensures that the seeds exercise a Raft group under load (ADR 46).
 #[test]
 #[ignore = "slow"]
-fn followers_trail_and_every_promise_holds() {
+fn invariants_hold_while_a_follower_trails() {
     let trails = |seed: u64| {
         let args = ["--seed", &seed.to_string(), "--fault-secs", "5"];
         let ran = simulate_with_log(&args, Some("levada_replica::session=debug"));
@@ -66,8 +66,8 @@ fn followers_trail_and_every_promise_holds() {
     assert!((1..=30).any(trails), "no seed has such a load");
 }
 
-/// Runs a canary on a few seeds, and repeats the first failure by the command that it prints. Gives all that was found:
-/// which seed finds which broken promise changes with every change of the brokers.
+/// Runs a canary on several seeds, and reproduces the first failure with the command that it prints. Returns the output
+/// of all seeds, because which seed finds which violation changes with the broker's code.
 fn canary(name: &str, seeds: &str) -> String {
     let args = ["--canary", name, "--seeds", seeds, "--fault-secs", "15"];
     let ran = simulate(&[&args[..], &["--keep-going"]].concat());
@@ -81,7 +81,7 @@ fn canary(name: &str, seeds: &str) -> String {
     ran.said
 }
 
-/// What the first seed that failed found, and the options that repeat it.
+/// The first failed seed's violations, and the options that reproduce it.
 fn failure(said: &str) -> (&str, &str) {
     let (_, failures) = said.split_once("FAILED: ").expect("a failure");
     let (found, rest) = failures
@@ -94,7 +94,7 @@ fn failure(said: &str) -> (&str, &str) {
 
 #[test]
 #[ignore = "slow"]
-fn nodes_that_answer_before_they_sync_are_found_by_what_was_acknowledged_and_is_lost() {
+fn acknowledging_before_sync_is_detected_as_lost_writes() {
     // With most seeds the damaged cluster stalls before the checks at the end of a run.
     let found = canary("early-answers", "16");
     for promise in [
@@ -110,24 +110,24 @@ fn nodes_that_answer_before_they_sync_are_found_by_what_was_acknowledged_and_is_
 
 #[test]
 #[ignore = "slow"]
-fn disks_that_lie_about_their_syncs_are_found() {
+fn disks_that_ignore_syncs_are_detected() {
     canary("lying-disks", "3");
 }
 
-/// A leader that was cut off told where a shard ends without asking anybody whether it still led.
+/// Regression: a partitioned leader reported a shard's end without confirming its leadership.
 #[test]
 #[ignore = "slow"]
-fn the_end_of_a_shard_is_not_told_by_a_leader_that_was_cut_off() {
+fn isolated_leader_does_not_report_a_stale_shard_end() {
     let args = ["--only", "isolate", "--seeds", "12", "--fault-secs", "20"];
     let ran = simulate(&args);
     assert!(ran.succeeded, "{}", ran.said);
 }
 
-/// A node was ready while a group still counted the vote of whom it had replaced; the next replacement, begun at that
-/// moment, left two of four voters.
+/// Regression: a node reported ready while a group still counted its predecessor as a voter. The next replacement then
+/// left two of four voters.
 #[test]
 #[ignore = "slow"]
-fn disks_are_replaced_one_after_the_other_as_soon_as_the_last_is_ready() {
+fn replacing_disks_as_soon_as_nodes_are_ready_preserves_quorum() {
     let args = [
         "--only",
         "wipe,power-loss-of-all",
@@ -177,7 +177,7 @@ fn the_services_workload_is_deterministic() {
     assert!(ran.succeeded, "{}", ran.said);
 }
 
-/// Most seeds find it, so the test does not depend on the course of any one.
+/// Most seeds detect it, so the test does not depend on the schedule of any single one.
 #[test]
 fn a_stale_read_is_detected_as_lost_records() {
     let detects = |seed: u64| {
@@ -255,7 +255,7 @@ fn a_backup_without_a_cut_is_detected_as_lost_records() {
 
 #[test]
 #[ignore = "slow"]
-fn reverted_and_duplicated_nodes_and_cut_links_break_nothing() {
+fn invariants_hold_with_reverted_nodes_duplicated_nodes_and_cut_links() {
     for faults in ["revert-beside-lag", "lost-tail", "duplicate", "cut-link"] {
         let ran = simulate(&["--only", faults, "--seed", "1", "--fault-secs", "10"]);
         assert!(

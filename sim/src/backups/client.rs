@@ -21,9 +21,9 @@ const WRITE_MS: RangeInclusive<u64> = 1..=800;
 pub(super) struct Backup {
     /// In partition order.
     pub(super) files: Vec<(FileSummary, Vec<u8>)>,
-    /// The messages that were acknowledged before it began, and not consumed before it ended.
+    /// The messages that were acknowledged before the backup started, and not consumed before it ended.
     pub(super) messages: BTreeSet<u64>,
-    /// The same for the records of services.
+    /// The equivalent of `messages` for the records of the services workload.
     pub(super) ledgers: Option<Ledgers>,
 }
 

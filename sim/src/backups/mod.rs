@@ -1,4 +1,4 @@
-//! Takes backups during a run, restores one at its end, and checks the copy.
+//! Takes backups during a run, restores one at its end, and checks the restored cluster.
 
 mod client;
 mod relay;
@@ -26,7 +26,7 @@ struct State {
     relay_queue: Option<Arc<Queue>>,
     /// The backup to restore.
     backup: Option<client::Backup>,
-    /// The messages that the copy must still deliver.
+    /// The messages that the restored cluster must still deliver.
     missing: BTreeSet<u64>,
 }
 

@@ -17,7 +17,7 @@ use crate::world::{Failure, World};
 
 const COMPLETE: &str = "a backup contains every acknowledged record";
 const MACHINE: MachineId = 0;
-/// The copy delivers everything within this time. It exceeds the longest backoff of a worker.
+/// The restored cluster must deliver everything within this time. It exceeds the longest backoff of a worker.
 const DELIVERY_MS_MAX: u64 = 240_000;
 const CHECK_INTERVAL_MS: u64 = 500;
 

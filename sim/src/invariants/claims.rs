@@ -1,4 +1,4 @@
-//! A claim is held by one consumer: no two answers carry the same claim.
+//! A claim is held by one consumer: no two responses contain the same receipt.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::event::Event;
 
 #[derive(Default)]
 pub(super) struct Claims {
-    /// Each claim, and when the answer that carried it came.
+    /// When each receipt was returned.
     given: BTreeMap<Receipt, u64>,
 }
 

@@ -1,4 +1,4 @@
-//! The commit index of a copy never goes back while its process lives.
+//! A replica's commit index never decreases while its process is running.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::net::MachineId;
 
 #[derive(Default)]
 pub(super) struct Commits {
-    /// By machine and partition: the life and the copy, and the index that were last seen.
+    /// The last observed boot count, replica number and commit index, by machine and partition.
     seen: BTreeMap<(MachineId, PartitionId), ((u64, u64), u64)>,
 }
 

@@ -1,5 +1,5 @@
-//! Within the deduplication window one deduplication id is one message. A run is shorter than the window, so this
-//! holds for each number of a FIFO queue: every acknowledgement names one position, and it is received from there.
+//! Within the deduplication window, a deduplication ID identifies one message. A run is shorter than the window, so all
+//! acknowledgements and deliveries of a FIFO message must report the same position.
 
 use std::collections::BTreeMap;
 

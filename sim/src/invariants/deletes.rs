@@ -1,4 +1,4 @@
-//! A deleted message stays deleted: no receive that began after the answer to its delete gives that copy.
+//! A deleted message stays deleted: no receive that starts after the delete was acknowledged returns it.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ type Place = (PartitionId, QueueId, u64);
 
 #[derive(Default)]
 pub(super) struct Deletes {
-    /// When the first answer to a delete came.
+    /// When each message's delete was first acknowledged.
     deleted: BTreeMap<Place, u64>,
 }
 

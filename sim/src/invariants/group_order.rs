@@ -1,20 +1,20 @@
-//! Within a group of a FIFO queue: what one producer sends later stands later, and a message comes only when
-//! every earlier one is deleted, or came before it in the same answer.
+//! Order within a FIFO message group: a producer's later sends get higher positions, and a message is delivered only if
+//! every earlier one is deleted or precedes it in the same response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Invariant, Verdict};
 use crate::event::{Copy, Event};
 
-/// The messages of a group that were acknowledged and that nobody began to delete, by position; with the moment of
-/// the acknowledgement.
+/// The acknowledged messages of a group for which no delete has started. Maps a position to the message number and the
+/// time of the acknowledgement.
 type Waiting = BTreeMap<u64, (u64, u64)>;
 
 #[derive(Default)]
 pub(super) struct GroupOrder {
-    /// By queue and group. One partition holds all of a group.
+    /// By queue and group. A group is stored in a single partition.
     waiting: BTreeMap<(&'static str, u64), Waiting>,
-    /// Numbers rise in the order in which a producer sends, and each group has one producer.
+    /// Positions by message number. Numbers increase in send order, and each group has one producer.
     sent: BTreeMap<(&'static str, u64), BTreeMap<u64, u64>>,
     deleting: BTreeSet<u64>,
 }

@@ -1,5 +1,5 @@
-//! A key is good at every node from the answer that made it until another one took its place. After the answer that ended it no node
-//! lets it in, not even one that is cut off.
+//! Every node accepts an access key from the time its creation is acknowledged until it is replaced. Once its deletion
+//! is acknowledged, no node accepts it, not even a partitioned one.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::key_event::KeyEvent;
 
 #[derive(Default)]
 pub(super) struct Keys {
-    /// Each key that was made, and when it was answered that it has ended.
+    /// Each created key, and when its deletion was acknowledged.
     ended: BTreeMap<String, Option<u64>>,
 }
 

@@ -1,7 +1,7 @@
-//! A vote is won once, by the node that it names.
+//! Each Raft vote elects at most one leader: a single process of the node that the vote names.
 //!
-//! Votes are ordered by term and then by node, so that two may be won in one term. Who leads by the lower one finds no
-//! majority for anything that it writes afterwards; that nothing is lost by it is what the other invariants see.
+//! Votes are ordered by term and then by node, so one term can have two leaders. The leader with the lower vote gets no
+//! majority for later writes; the other invariants verify that this loses no data.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::net::MachineId;
 
 #[derive(Default)]
 pub(super) struct Leaders {
-    /// Who led, by partition and vote: a machine in one of its lives.
+    /// The leader's machine and boot count, by partition and vote.
     led: BTreeMap<(PartitionId, u64, NodeId), (MachineId, u64)>,
 }
 

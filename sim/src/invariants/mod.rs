@@ -1,5 +1,5 @@
-//! What must hold whatever happens, one file each. An invariant is told of every event in order, and asked once more
-//! when all is healed and every queue is empty.
+//! The invariants that must hold under any faults, one per file. Each observes every event in order, and runs a final
+//! check after all faults have ended and every queue is empty.
 
 mod acknowledged_sends;
 mod claims;
@@ -21,18 +21,18 @@ mod true_time;
 
 use crate::event::Event;
 
-/// What was seen and must not be, in words.
+/// The result of a check. The error describes the violation.
 pub(crate) type Verdict = Result<(), String>;
 
-/// One promise.
+/// A property that is checked against the event history.
 pub(crate) trait Invariant {
-    /// The promise, as a sentence.
+    /// The invariant, as a sentence.
     fn promise(&self) -> &'static str;
 
-    /// Something happened.
+    /// Checks the next event.
     fn see(&mut self, event: &Event) -> Verdict;
 
-    /// All is healed, and every queue was emptied.
+    /// Runs the final check, after all faults have ended and every queue is empty.
     fn end(&mut self) -> Verdict {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What is received was sent: to the queue that gives it, or to one whose dead letters it holds.
+//! Every received message was sent, either to the queue that returns it or to a source of that dead-letter queue.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What a replica has applied never goes back while its process lives, and nothing that any replica has ever
-//! applied is missing in the end.
+//! A replica's applied index never decreases while its process is running. At the end, every replica has applied all
+//! entries that any replica ever applied.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::net::MachineId;
 
 #[derive(Default)]
 pub(super) struct Progress {
-    /// By machine and partition: the life and the copy, and the index that were last seen.
+    /// The last observed boot count, replica number and applied index, by machine and partition.
     seen: BTreeMap<(MachineId, PartitionId), ((u64, u64), u64)>,
     highest: BTreeMap<PartitionId, u64>,
 }

@@ -1,4 +1,4 @@
-//! Replicas that have applied the same entry have the same bytes, on whichever machine and in whichever life.
+//! Replicas with the same applied index have byte-identical state, across machines and restarts.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::net::MachineId;
 
 #[derive(Default)]
 pub(super) struct Replicas {
-    /// The state after an entry, and the machine that had it first.
+    /// The state hash after each entry, and the first machine that reported it.
     states: BTreeMap<(PartitionId, u64), (u64, MachineId)>,
 }
 

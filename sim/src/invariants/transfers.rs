@@ -1,8 +1,8 @@
-//! A transfer applies once: a message has one copy, in its queue or among the dead letters.
+//! A transfer between queues is applied once: a message exists either in its queue or in the dead-letter queue.
 //!
-//! A copy can't move while it is claimed. So while a claim holds for certain no other copy of the message is given
-//! out, and after its delete within that time none ever. A claim holds for certain unless its holder ends it, or an
-//! earlier holder's change of visibility is still on its way: on a standard queue an old receipt works on, as at AWS.
+//! A claimed message cannot move. So while a claim is certain to hold, the message is not delivered again, and after a
+//! delete within that time it never is. A claim is certain to hold unless its holder releases it, or an earlier
+//! holder's visibility change is still in flight: on a standard queue an old receipt remains valid, as on AWS.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +15,9 @@ use crate::event::{Copy, Event};
 pub(super) struct Transfers {
     /// The last claim on each message.
     claims: BTreeMap<u64, Claim>,
-    /// Changes of visibility that nobody has seen answered, by message: they may end any later claim on it.
+    /// Unacknowledged visibility changes, by message. They may end any later claim on it.
     unanswered: BTreeMap<u64, BTreeSet<Receipt>>,
-    /// Messages whose only copy is deleted, and since when.
+    /// When each message was deleted while its claim was certain to hold.
     gone: BTreeMap<u64, u64>,
 }
 
@@ -25,9 +25,9 @@ struct Claim {
     copy: Copy,
     answered_ms: u64,
     until_ms: u64,
-    /// Its holder deletes the message.
+    /// The holder has started to delete the message.
     deleted: bool,
-    /// Somebody may have put the message back, so that it could move before a delete came.
+    /// A consumer may have released the message, so it could have moved before a delete arrived.
     put_back: bool,
 }
 
@@ -81,7 +81,7 @@ impl Invariant for Transfers {
 }
 
 impl Transfers {
-    /// Whether the claim that `copy` was deleted with is the last one, and nobody can have put the message back.
+    /// Whether the delete used the latest claim, and no consumer can have released the message.
     fn held_until_deleted(&self, copy: &Copy) -> bool {
         let claim = self.claims.get(&copy.number);
         claim.is_some_and(|claim| claim.copy == *copy && !claim.put_back)

@@ -81,7 +81,7 @@ impl Machine {
             .any(|(path, _)| path.metadata().is_ok_and(|file| file.nlink() == 1))
     }
 
-    /// Flips one bit of what a process that has ended left on the disk. For the log's newest file, see
+    /// Flips one bit in the files of a machine whose process has ended. For the log's newest file, see
     /// [`Self::damage_log`].
     pub(crate) fn flip_bit(&self, random: &mut Random) -> io::Result<()> {
         let mut files = regular_files(&self.dir.join("blocks"), "")?;
@@ -161,7 +161,7 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The files of a directory whose names end so, by name, and how long they are.
+/// The paths and sizes of a directory's files whose names end with `end`, sorted by name.
 fn regular_files(dir: &Path, end: &str) -> io::Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
     if dir.is_dir() {

@@ -50,7 +50,7 @@ pub(super) fn open_stores(
         backlog_blocks: BACKLOG_BLOCKS,
         cache_bytes: BLOCK_CACHE_BYTES,
         segment_bytes: SEGMENT_BYTES,
-        // It is measured by the machine's clock, which no seed replays.
+        // The delay is measured in real time, which a seed cannot reproduce, so only the extremes are used.
         copy_delay: if log_file_bytes == BULK_LOG_FILE_BYTES {
             std::time::Duration::MAX
         } else {

@@ -1,4 +1,4 @@
-//! One connection: two directions of bytes, each with what is under way and what has arrived.
+//! A simulated TCP connection. Each direction has segments in flight and bytes that have arrived.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,19 +11,19 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{MachineId, Network, Power};
 
-/// Bytes that a direction holds before the writer has to wait: the buffers of both kernels.
+/// Bytes that one direction buffers before the writer blocks. Models the socket buffers of both kernels.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// What travels.
+/// A TCP segment.
 pub(super) enum Segment {
     Bytes(Bytes),
-    /// Nothing more comes.
+    /// FIN: no more data follows.
     End,
-    /// The connection does not exist there.
+    /// RST: the sender does not know the connection.
     Reset,
 }
 
-/// What a side sends.
+/// The data that one side sends.
 #[derive(Default)]
 struct Direction {
     under_way: VecDeque<(u64, Segment)>,
@@ -31,18 +31,18 @@ struct Direction {
     bytes: usize,
     ended: bool,
     reset: bool,
-    /// The end was sent.
+    /// The sender has sent its FIN.
     closed: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
 
-/// A connection between two machines. Side 0 dialled.
+/// A connection between two machines. Side 0 is the client.
 pub(super) struct Connection {
     pub(super) machines: [MachineId; 2],
-    /// By the side that sends.
+    /// Indexed by the sending side.
     directions: [Direction; 2],
-    /// The process that held the side is gone, or has let go of it.
+    /// Whether each side has dropped its end, or its process has exited.
     gone: [bool; 2],
 }
 
@@ -59,7 +59,7 @@ impl Connection {
         self.gone == [true; 2]
     }
 
-    /// A machine that loses power takes along what it had not sent.
+    /// Discards the segments in flight from a machine that has lost power.
     pub(super) fn lose_what_is_sent_by(&mut self, machine: MachineId) {
         for (direction, sender) in self.directions.iter_mut().zip(self.machines) {
             if sender == machine {
@@ -87,7 +87,7 @@ impl Connection {
         direction.under_way.push_back((at_ms.max(after), segment));
     }
 
-    /// The first segment that a side sent arrives.
+    /// Delivers the oldest segment in flight from `side`.
     pub(super) fn arrive(
         &mut self,
         side: usize,
@@ -100,7 +100,7 @@ impl Connection {
             return;
         };
         if self.gone[1 - side] {
-            // Nobody holds that side any more: who sends to it is told so.
+            // The receiver has dropped its end, so the sender gets a reset.
             if let Segment::Bytes(bytes) = segment {
                 direction.bytes = direction.bytes.saturating_sub(bytes.len());
                 self.send(1 - side, reset_at_ms, Segment::Reset);
@@ -115,7 +115,7 @@ impl Connection {
             Segment::End => direction.ended = true,
             Segment::Reset => {
                 direction.reset = true;
-                // It ends what the other side writes as well.
+                // A reset also fails the receiver's pending write.
                 wake.extend(self.directions[1 - side].writer.take());
             }
         }
@@ -123,7 +123,7 @@ impl Connection {
     }
 }
 
-/// One side's hold on a connection.
+/// One end of a connection.
 pub(crate) struct End {
     network: Arc<Network>,
     number: u64,
@@ -225,7 +225,7 @@ impl AsyncWrite for End {
 }
 
 impl Drop for End {
-    /// A process that ends has its connections closed by the kernel; a machine that loses power says nothing.
+    /// The kernel closes the connections of a process that exits. A machine that loses power sends nothing.
     fn drop(&mut self) {
         let mut state = self.network.lock();
         let Some(connection) = state.connections.get_mut(&self.number) else {

@@ -1,9 +1,9 @@
-//! The simulated network: connections of bytes between machines, with the delays, losses and cuts of a seed.
+//! The simulated network: byte streams between machines, with seeded delays, losses and cut links.
 //!
-//! What a machine sends in one tick arrives in a later one; within a connection in order, as TCP has it, and in no
-//! order between connections. What is lost is sent again, and holds up what follows it. A link that is cut holds
-//! everything back until it is whole; each direction of a link is cut by itself. A machine without power is as
-//! silent as a cut link; one with power and no process refuses.
+//! Data sent in one tick arrives in a later one: in order within a connection, as in TCP, and in any order across
+//! connections. A lost segment is retransmitted and delays those behind it. A cut link holds back all data until it is
+//! restored, and each direction is cut separately. A machine without power behaves like a cut link; one with power but
+//! no process rejects connections.
 
 mod connection;
 pub(crate) mod tls;
@@ -22,7 +22,7 @@ pub(crate) use transport::{MachineTransport, address};
 
 /// A lost segment is sent again after this time, in milliseconds.
 const RESEND_MS: u64 = 200;
-/// And a segment is lost so often in a row at most: TCP would wait longer each time.
+/// The maximum number of consecutive losses of a segment. The retransmission delay doubles each time, as in TCP.
 const LOSSES_MAX: u32 = 3;
 
 /// A machine's number.
@@ -33,11 +33,11 @@ pub(crate) type MachineId = usize;
 pub(crate) struct Link {
     /// Nothing arrives.
     pub(crate) cut: bool,
-    /// The least time on the way.
+    /// The minimum one-way delay.
     pub(crate) delay_ms_min: u64,
-    /// The longest, without losses.
+    /// The maximum one-way delay, excluding retransmissions.
     pub(crate) delay_ms_max: u64,
-    /// So many of a thousand segments are lost.
+    /// The segment loss rate, per thousand.
     pub(crate) lost_per_mille: u64,
 }
 
@@ -52,7 +52,7 @@ impl Default for Link {
     }
 }
 
-/// What others notice of a machine when no process of it answers.
+/// Whether a machine has power, which decides how it appears to peers while no process runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Power {
     On,
@@ -80,7 +80,7 @@ struct State {
     random: Random,
     trace: Arc<Trace>,
     ports: Vec<Port>,
-    /// By sender, then by receiver.
+    /// Indexed by sender, then by receiver.
     links: Vec<Vec<Link>>,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
@@ -91,7 +91,7 @@ impl State {
         !self.links[from][to].cut && self.ports[to].power == Power::On
     }
 
-    /// For how long a segment that is sent now is under way.
+    /// Draws the delay of a segment that is sent now.
     fn delay_ms(&mut self, from: MachineId, to: MachineId) -> u64 {
         let link = self.links[from][to];
         let mut delay = self.random.within(link.delay_ms_min..=link.delay_ms_max);
@@ -106,7 +106,7 @@ impl State {
 }
 
 impl Network {
-    /// Between so many machines, all links whole and no process listening.
+    /// Creates a network of `machines` machines, with healthy links and no listeners.
     pub(crate) fn new(machines: usize, random: Random, trace: Arc<Trace>) -> Arc<Self> {
         let ports = (0..machines).map(|_| Port {
             power: Power::On,
@@ -129,7 +129,7 @@ impl Network {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Time has come to `now_ms`: what is due arrives.
+    /// Advances to `now_ms`, and delivers the segments that are due.
     pub(crate) fn deliver(&self, now_ms: u64) {
         let mut wake = Vec::new();
         {
@@ -141,7 +141,7 @@ impl Network {
             }
             state.connections.retain(|_, c| !c.is_over());
         }
-        // Outside of the lock: a waker may drop what it wakes, and that may be an end of a connection.
+        // Wake outside the lock: a waker may drop its task, and dropping a connection end takes the lock.
         wake.into_iter().for_each(Waker::wake);
     }
 
@@ -150,14 +150,14 @@ impl Network {
         change(&mut self.lock().links[from][to]);
     }
 
-    /// Makes every link whole and fast.
+    /// Restores every link to its default state.
     pub(crate) fn heal(&self) {
         for link in self.lock().links.iter_mut().flatten() {
             *link = Link::default();
         }
     }
 
-    /// The machine goes dark: nobody hears of the end of its connections, nor what it had yet to send.
+    /// Cuts a machine's power. Its peers see no end of its connections, and its segments in flight are lost.
     pub(crate) fn power_off(&self, machine: MachineId) {
         let state = &mut *self.lock();
         state.ports[machine].power = Power::Off;
@@ -166,7 +166,7 @@ impl Network {
         }
     }
 
-    /// The machine is there again.
+    /// Restores a machine's power.
     pub(crate) fn power_on(&self, machine: MachineId) {
         self.lock().ports[machine].power = Power::On;
     }
@@ -194,7 +194,7 @@ impl State {
         }
     }
 
-    /// The machines between which a side's first segment is due.
+    /// The sender and the receiver, if the oldest segment from `side` is due.
     fn due(&self, number: u64, side: usize) -> Option<(MachineId, MachineId)> {
         let connection = self.connections.get(&number)?;
         let at = connection.due_at(side)?;
@@ -202,7 +202,7 @@ impl State {
         (at <= self.now_ms).then_some(if side == 0 { (a, b) } else { (b, a) })
     }
 
-    /// Puts a segment on the way from one side of a connection.
+    /// Sends a segment from one side of a connection.
     fn send(&mut self, number: u64, side: usize, segment: Segment) {
         let Some(connection) = self.connections.get(&number) else {
             return;

@@ -1,4 +1,4 @@
-//! The same network with the product's TLS on every connection.
+//! The simulated network, with the production TLS code on every connection.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,9 +17,9 @@ use super::MachineTransport;
 
 /// The name that all certificates are for.
 const NAME: &str = "levada-peers";
-/// Handshakes that a machine answers at one time.
+/// The maximum number of concurrent handshakes that a machine accepts.
 const HANDSHAKES_MAX: usize = 64;
-/// How long one may take.
+/// The time limit of a handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// One certificate for all machines.
@@ -38,7 +38,7 @@ pub(crate) fn certificate() -> io::Result<PeerTls> {
     PeerTls::new(name, shown, authorities).map_err(io::Error::other)
 }
 
-/// One machine's side of the network.
+/// A machine's transport with TLS.
 #[derive(Debug)]
 pub(crate) struct TlsTransport {
     pub(crate) below: MachineTransport,

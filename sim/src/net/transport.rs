@@ -1,4 +1,4 @@
-//! The network as one machine's processes use it.
+//! The `Transport` through which a machine's process uses the simulated network.
 
 use std::fmt;
 use std::io;
@@ -24,14 +24,14 @@ pub(crate) fn address(machine: MachineId) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, last], PORT))
 }
 
-/// One machine's side of the network.
+/// A machine's plaintext transport.
 pub(crate) struct MachineTransport {
     network: Arc<Network>,
     machine: MachineId,
 }
 
 impl MachineTransport {
-    /// For the processes of a machine.
+    /// Creates the transport of a machine.
     pub(crate) fn new(network: Arc<Network>, machine: MachineId) -> Self {
         Self { network, machine }
     }
@@ -57,7 +57,7 @@ impl Transport for MachineTransport {
                 state.delay_ms(from, to) + state.delay_ms(to, from)
             };
             tokio::time::sleep(Duration::from_millis(round_trip)).await;
-            // The caller gives up when it has waited enough.
+            // Retries indefinitely; the caller applies its own timeout.
             while !network.reaches(from, to) {
                 tokio::time::sleep(Duration::from_millis(RESEND_MS)).await;
             }
@@ -108,7 +108,7 @@ impl Network {
     }
 }
 
-/// Gives the connections that a machine accepts.
+/// The stream of a machine's incoming connections.
 struct Accepting {
     network: Arc<Network>,
     machine: MachineId,
@@ -133,7 +133,7 @@ impl Stream for Accepting {
 impl Drop for Accepting {
     fn drop(&mut self) {
         let listener = self.network.lock().ports[self.machine].listener.take();
-        // Outside of the lock, which the ends that nobody took need.
+        // Drop outside the lock, because dropping unaccepted connections takes it.
         drop(listener);
     }
 }

@@ -44,7 +44,7 @@ pub(super) struct State {
 pub(crate) struct Ledgers(BTreeMap<Flow, Ledger>);
 
 impl Ledgers {
-    /// Forgets the records that were acknowledged after `earlier`.
+    /// Discards the acknowledgements that came after `earlier`.
     pub(crate) fn with_acknowledgements_of(mut self, mut earlier: Self) -> Self {
         for (flow, ledger) in &mut self.0 {
             ledger.acknowledged = earlier.0.remove(flow).unwrap_or_default().acknowledged;

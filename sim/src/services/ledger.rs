@@ -103,7 +103,7 @@ impl Flow {
         matches!(self, Self::Schedule | Self::Alarm | Self::OneTimeTimer)
     }
 
-    /// Whether the flow has a place for the records that its function or endpoint rejects.
+    /// Whether the flow has a failure destination for the records that its function or endpoint rejects.
     pub(super) fn has_poison(self) -> bool {
         !self.creates_resources()
             && !self.is_ordered()

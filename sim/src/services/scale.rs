@@ -21,7 +21,7 @@ use crate::trace::now_ms;
 use crate::workload::Shared;
 use crate::world::{Failure, World};
 
-/// One more than a new queue has parts.
+/// One more than the number of partitions of a new queue.
 pub(crate) const MEMBERS: usize = 4;
 const NAME: &str = "scale";
 const SUBSCRIBERS: usize = 7;
@@ -30,7 +30,7 @@ const RUN_MS_MAX: u64 = 600_000;
 /// Longer than the lease of a worker that died while it moved held copies.
 const DELIVERY_MS_MAX: u64 = 150_000;
 
-/// What the simulation and its clients tell each other.
+/// Flags shared between the simulation loop and its clients.
 #[derive(Default)]
 struct Signals {
     wants_faults: AtomicBool,
@@ -192,7 +192,7 @@ impl Clients {
         )
     }
 
-    /// Sends to the queue or the topic. Continues after the faults until it has grown, and then uses the new part.
+    /// Sends to the queue or the topic. Continues after the faults until it has grown, and then uses the new partition.
     async fn send(&self, is_topic: bool) -> Vec<Batch> {
         let mut client = Client::new(&self.shared, if is_topic { "publisher" } else { "sender" });
         let (mut batches, end_ms, mut since_growth) = (Vec::new(), now_ms() + self.fault_ms, 0);

@@ -28,12 +28,12 @@ pub(crate) const FAULTS: [Kind; 7] = [
     Kind::Isolate,
     Kind::Checkpoint,
 ];
-/// A stream and a queue that are deleted whole.
+/// The name of a stream and a queue whose data is deleted completely.
 const DOOMED: &str = "doomed";
 /// A stream that stays, and a queue that loses every second message.
 const KEPT: &str = "kept";
 const BODY_BYTES: usize = 32 << 10;
-/// The volumes are full once every node has reported that for so long.
+/// The volumes count as full once the nodes have reported that for this long.
 const FULL_MS: u64 = 8_000;
 /// The limit for each of resuming sends and reading the remaining data.
 const PHASE_MS_MAX: u64 = 60_000;

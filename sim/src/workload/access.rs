@@ -1,7 +1,7 @@
 //! How clients reach nodes: a call runs within the node's process, and is lost with it.
 //!
-//! Between a client and its node lies no simulated network: the way from HTTP to the broker is not part of the
-//! simulation. What a client of a node that died sees is what a broken connection says: nothing.
+//! There is no simulated network between a client and its node, and the HTTP layer is not simulated. If the node dies,
+//! the client gets no response, as with a broken connection.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,46 +16,46 @@ use tokio::runtime::Handle;
 use crate::machine::Slot;
 use crate::net::MachineId;
 
-/// A client gives up on a call after this time; the node may still carry it out.
+/// A client abandons a call after this time. The node may still execute it.
 const PATIENCE: Duration = Duration::from_secs(12);
-/// Half of the way to a node and back.
+/// The delay from a client to a node.
 const WAY: Duration = Duration::from_millis(1);
 
-/// The door of one machine's process, while it is there.
+/// The runtime and slot of a machine's process, while it runs.
 type Door = Mutex<Option<(Handle, Arc<Slot>)>>;
 
-/// The doors of all machines.
+/// The clients' handles to the processes of all machines.
 pub(crate) struct Access {
     doors: Vec<Door>,
 }
 
 impl Access {
-    /// To so many machines, all of them closed.
+    /// Creates the handles for `machines` machines, none of which is running.
     pub(crate) fn new(machines: usize) -> Arc<Self> {
         Arc::new(Self {
             doors: (0..machines).map(|_| Mutex::default()).collect(),
         })
     }
 
-    /// How many machines there are.
+    /// The number of machines.
     pub(crate) fn machines(&self) -> usize {
         self.doors.len()
     }
 
-    /// Opens or closes the door of a machine.
+    /// Registers or removes a machine's process.
     pub(crate) fn set(&self, machine: MachineId, door: Option<(Handle, Arc<Slot>)>) {
         *self.doors[machine]
             .lock()
             .unwrap_or_else(PoisonError::into_inner) = door;
     }
 
-    /// Whether a process runs at a machine.
+    /// Whether a machine has a running process.
     pub(crate) fn is_open(&self, machine: MachineId) -> bool {
         let door = self.doors[machine].lock();
         door.unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
-    /// Makes one call at a machine's node. None if there is no node, it dies meanwhile, or it says nothing.
+    /// Calls a machine's broker. Returns `None` if there is no node, it dies during the call, or the call times out.
     pub(crate) async fn call<F, T>(
         &self,
         machine: MachineId,
@@ -69,7 +69,7 @@ impl Access {
             .await
     }
 
-    /// The same as an operator.
+    /// Like `call`, for the operator API.
     pub(crate) async fn operate<F, T>(
         &self,
         machine: MachineId,
@@ -83,7 +83,7 @@ impl Access {
             .await
     }
 
-    /// The same of who may call.
+    /// Like `call`, for the node's authentication state.
     pub(crate) async fn identify<F, T>(
         &self,
         machine: MachineId,
@@ -96,7 +96,7 @@ impl Access {
         self.ask_node(machine, Slot::identity, ask).await
     }
 
-    /// The same for any part of a process.
+    /// Like `call`, for any component of the process.
     pub(crate) async fn ask_node<D: Send + 'static, F, T>(
         &self,
         machine: MachineId,
@@ -117,7 +117,7 @@ impl Access {
         drop(slot);
         let asked = handle.spawn(async move { ask(desk).await });
         drop(handle);
-        // A node that is stopped says nothing for long, and goes on afterwards.
+        // A paused node can outlast the timeout, and still executes the call when it resumes.
         tokio::time::timeout(PATIENCE, asked).await.ok()?.ok()
     }
 }

@@ -1,4 +1,4 @@
-//! Receives, and then deletes, puts back, or forgets what it got.
+//! A queue consumer: receives messages, and then deletes, releases or abandons them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use crate::event::{Copy, Event};
 use crate::random::Random;
 use crate::trace;
 
-/// For how long what is received stays hidden.
+/// The visibility timeout of a receive.
 const VISIBILITY_MS: u64 = 2_000;
 const WAIT_MS_MAX: u64 = 400;
 const THINKING_MS_MAX: u64 = 60;
-/// Of a thousand answers so many are forgotten, and so many put back.
+/// The shares of received batches that are abandoned and that are released, per thousand.
 const FORGOTTEN_PER_MILLE: u64 = 150;
 const PUT_BACK_PER_MILLE: u64 = 100;
-/// Between two looks at whether the draining has begun.
+/// How often to check whether draining has started.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Runs for ever.
+/// Runs forever.
 pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut random: Random) {
     loop {
         if !plan.drunk && !shared.drains() {
@@ -49,11 +49,11 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut 
     }
 }
 
-/// What one receive gave.
+/// The result of one receive.
 #[derive(Default)]
 struct Claims {
     copies: Vec<Copy>,
-    /// Until then they are hidden for certain.
+    /// The messages are certain to stay hidden until this time.
     until_ms: u64,
 }
 
@@ -162,7 +162,7 @@ async fn put_back(shared: &Shared, queue: &Arc<Queue>, random: &mut Random, copi
             broker.change_visibility(&queue, &changes).await
         })
         .await;
-    // Without one the change may yet come, however late.
+    // Without a response, the change may still be applied at any later time.
     if let Some(Ok(_)) = answer {
         for copy in copies {
             shared.note(Event::PutBackAnswered { copy: *copy });

@@ -1,6 +1,8 @@
-//! An administrator who gives the root one key after the other, each in the place of the last, and tries both at every node.
+//! An administrator that rotates the root user's access key repeatedly, and tests the old and the new key on every
+//! node.
 //!
-//! A change without an answer may still be made later. So each names the key that it replaces, and does nothing if that is gone.
+//! A change without a response may still be applied later. So each change names the key that it replaces, and does
+//! nothing if that key no longer exists.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,24 +18,24 @@ use crate::net::MachineId;
 use crate::random::Random;
 use crate::trace::{self, event};
 
-/// Between two keys, in milliseconds.
+/// The delay between two rotations, in milliseconds.
 const PAUSE_MS_MIN: u64 = 500;
 const PAUSE_MS_MAX: u64 = 4_000;
-/// Between two tries of what must succeed.
+/// The delay before a failed change is retried.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How far the administrator is.
+/// The administrator's progress.
 #[derive(Default)]
 pub(crate) struct Progress(AtomicBool);
 
 impl Progress {
-    /// Whether the last key was tried in a cluster in which nothing fails.
+    /// Whether the last key has been tested after all faults ended.
     pub(crate) fn has_ended(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// Runs until one key has replaced another in a whole cluster.
+/// Runs until a rotation has completed in a healthy cluster.
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut random = Random::of(shared.seed, "administrator");
     let mut last: Option<String> = None;
@@ -61,7 +63,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     shared.keys.0.store(true, Ordering::Relaxed);
 }
 
-/// Puts a key in the place of the last one. Answers which key is there, and whether that is the answer to the change that made it.
+/// Replaces the last key. Returns the current key, and whether the acknowledged attempt itself created it.
 async fn replace(shared: &Shared, last: Option<String>, random: &mut Random) -> (String, bool) {
     loop {
         let machine = random.index(shared.access.machines());
@@ -99,7 +101,7 @@ async fn change(
         .await
 }
 
-/// `was_whole`: the change began in a cluster in which nothing fails.
+/// Tests a key on every machine. `was_healthy` is true if the rotation started after all faults had ended.
 async fn try_everywhere(shared: &Shared, key: &str, was_whole: bool) {
     for machine in 0..shared.access.machines() {
         let (at_ms, wanted) = (trace::now_ms(), key.to_owned());
@@ -124,7 +126,7 @@ fn is_member(shared: &Shared, machine: MachineId) -> bool {
     members.is_some_and(|members| members.contains(&machine))
 }
 
-/// As the front does it for a request that names a key.
+/// Looks up a key as the gateway does for a signed request.
 async fn is_let_in(identity: Arc<Identity>, key: String) -> Option<bool> {
     if !identity.confirm_current().await {
         return None;

@@ -1,7 +1,8 @@
-//! What clients do to the cluster, and what they see: every call becomes events that the invariants judge.
+//! The simulated clients. Every call and its response become events that the invariants check.
 //!
-//! A message is a number, published or sent, and so are a record of the stream, and whoever has a lease. A producer sends each number once, or on a FIFO queue again with the same deduplication id
-//! until it is acknowledged; consumers receive, and then delete, put back, or forget.
+//! Messages, stream records and lease owners are identified by unique numbers. A producer sends each number once, or on
+//! a FIFO queue retries it with the same deduplication ID until it is acknowledged. Consumers receive messages, and
+//! then delete, release or abandon them.
 
 mod access;
 mod consumer;
@@ -33,7 +34,7 @@ pub(crate) use producer::message;
 pub(crate) use stream::hash_of_key;
 pub(crate) use topics::{form_of, topic_of};
 
-/// Producers and consumers of each queue.
+/// The numbers of producers and consumers per queue.
 const PRODUCERS: u64 = 2;
 const CONSUMERS: u64 = 2;
 
@@ -42,17 +43,17 @@ const CONSUMERS: u64 = 2;
 pub(crate) struct Plan {
     /// Its name.
     pub(crate) name: &'static str,
-    /// First in, first out.
+    /// Whether it is a FIFO queue.
     pub(crate) fifo: bool,
     /// Its dead-letter queue.
     pub(crate) dead: Option<&'static str>,
-    /// Producers send to it.
+    /// Whether producers send to it.
     pub(crate) fed: bool,
-    /// Consumers take from it while faults happen; else only at the end.
+    /// Whether consumers receive from it during the faults. Otherwise it is only drained at the end.
     pub(crate) drunk: bool,
 }
 
-/// Every queue, dead-letter queues before those that name them.
+/// All queues. A dead-letter queue precedes its source queue.
 pub(crate) const PLANS: [Plan; 6] = [
     spread_fifo::SWITCHED,
     spread_fifo::CONTENDED,
@@ -86,7 +87,7 @@ pub(crate) const PLANS: [Plan; 6] = [
     },
 ];
 
-/// What all clients share.
+/// The state that all clients share.
 pub(crate) struct Shared {
     pub(crate) access: Arc<Access>,
     pub(crate) trace: Arc<Trace>,
@@ -96,9 +97,9 @@ pub(crate) struct Shared {
     next_number: AtomicU64,
     /// Producers send while this is set.
     sending: AtomicBool,
-    /// Consumers delete all that they get, and from every queue.
+    /// While this is set, consumers receive from every queue and delete every message.
     draining: AtomicBool,
-    /// Who is in the cluster, once nothing fails and nobody comes or goes any more.
+    /// The final members of the cluster. Set once faults and membership changes have ended.
     members: OnceLock<BTreeSet<MachineId>>,
     pub(crate) keys: keys::Progress,
     pub(crate) backups: crate::backups::History,
@@ -129,7 +130,7 @@ impl Shared {
         })
     }
 
-    /// Notes what happened, for the invariants and the trace.
+    /// Records an event for the invariants and the trace.
     pub(crate) fn note(&self, event: Event) {
         event!(self.trace, "{event:?}");
         self.backups.record(&event);
@@ -140,12 +141,12 @@ impl Shared {
             .push(event);
     }
 
-    /// What happened since the last call.
+    /// Returns the events since the last call.
     pub(crate) fn take_events(&self) -> Vec<Event> {
         std::mem::take(&mut *self.events.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// When a client last did or saw something.
+    /// The time of the last client event.
     pub(crate) fn last_event_ms(&self) -> u64 {
         self.last_event_ms.load(Ordering::Relaxed)
     }
@@ -162,14 +163,14 @@ impl Shared {
         self.draining.load(Ordering::Relaxed)
     }
 
-    /// No more sends; what is there is to be taken and deleted.
+    /// Stops the producers, and makes the consumers delete all remaining messages.
     pub(crate) fn drain(&self, members: &BTreeSet<MachineId>) {
         let _ = self.members.set(members.clone());
         self.sending.store(false, Ordering::Relaxed);
         self.draining.store(true, Ordering::Relaxed);
     }
 
-    /// The queues that exist by now.
+    /// The queues that have been created so far.
     pub(crate) fn queues(&self) -> BTreeMap<&'static str, Arc<Queue>> {
         self.queues
             .lock()
@@ -178,7 +179,7 @@ impl Shared {
     }
 }
 
-/// Begins the workload: creates the queues, then lets the clients loose.
+/// Creates the queues and starts the clients.
 pub(crate) fn begin(shared: &Arc<Shared>, clients: &Stepped) {
     let shared = shared.clone();
     clients.spawn(async move {
@@ -238,7 +239,7 @@ async fn create(shared: &Shared, plan: Plan) -> Arc<Queue> {
     create_queue(shared, plan.name, &attributes).await
 }
 
-/// Asks one machine after the other until there is a queue of that name.
+/// Creates a queue, retrying on one machine after another until it succeeds.
 pub(crate) async fn create_queue(
     shared: &Shared,
     name: &str,

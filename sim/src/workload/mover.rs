@@ -1,4 +1,4 @@
-//! Now and then has dead letters moved back to the queue that they came from.
+//! Periodically starts a move task that redrives dead letters to their source queue.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use super::Shared;
 use crate::random::Random;
 use crate::trace::event;
 
-/// Between two tasks, in milliseconds.
+/// The delay between two tasks, in milliseconds.
 const PAUSE_MS_MIN: u64 = 4_000;
 const PAUSE_MS_MAX: u64 = 12_000;
 
-/// Runs until the sending ends.
+/// Runs until the producers stop.
 pub(super) async fn run(shared: Arc<Shared>, source: QueueId, mut random: Random) {
     loop {
         let pause = random.within(PAUSE_MS_MIN..=PAUSE_MS_MAX);

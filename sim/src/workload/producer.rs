@@ -1,4 +1,4 @@
-//! Sends numbers, one after the other.
+//! A queue producer: sends numbered messages sequentially.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,23 +12,23 @@ use crate::event::Event;
 use crate::random::Random;
 use crate::trace;
 
-/// Groups of a FIFO queue that one producer sends to.
+/// The number of FIFO message groups per producer.
 const GROUPS: u64 = 4;
-/// Pauses between sends, in milliseconds.
+/// The maximum delay between sends, in milliseconds.
 const PAUSE_MS_MAX: u64 = 120;
-/// Of a thousand messages so many are large, so that some leave memory for blocks.
+/// The share of large messages, per thousand. They make queues spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
-/// After so many of a thousand messages comes a burst without pauses, in which a follower trails (ADR 46).
+/// The share of messages that start a burst without delays, per thousand. In a burst, a follower trails (ADR 46).
 const BURST_PER_MILLE: u64 = 10;
 const BURST_MESSAGES: u32 = 40;
 const BURST_BYTES: usize = 5 * 1024;
-/// A FIFO send that nobody answers is sent again with the same deduplication id, so often at most.
+/// The maximum number of attempts of a FIFO send. Retries use the same deduplication ID.
 const ATTEMPTS_MAX: u32 = 8;
-/// Of a thousand acknowledged FIFO sends so many are sent again all the same.
+/// The share of acknowledged FIFO sends that are repeated anyway, per thousand.
 const AGAIN_PER_MILLE: u64 = 100;
 
-/// Runs until the sending ends.
+/// Runs until the send phase ends.
 pub(super) async fn run(
     shared: Arc<Shared>,
     plan: Plan,
@@ -53,7 +53,7 @@ pub(super) async fn run(
             let message = message(&mut random, number, group, bytes);
             let acknowledged = send(&shared, plan, &queue, &mut random, message, number, group);
             if acknowledged.await {
-                // As a producer does that did not hear of the answer.
+                // Sometimes repeat the send, as if the response had been lost.
                 if !plan.fifo || sent_again || !random.per_mille(AGAIN_PER_MILLE) {
                     break;
                 }

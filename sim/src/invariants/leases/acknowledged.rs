@@ -1,5 +1,5 @@
-//! A lease that was acknowledged is there in the end, as it was or as somebody made it since: at each replica, and for
-//! whoever asks, at whatever machine. A table that was made is never said to be missing.
+//! At the end of a run, every acknowledged lease state or a later one is present on each replica and readable through
+//! every machine. The table is never reported missing after its creation.
 
 use super::Known;
 use crate::event::Event;
@@ -46,7 +46,7 @@ impl Invariant for Acknowledged {
                 self.swept
             ));
         }
-        // The sweeper has taken each of them.
+        // The sweeper has taken every lease, so all of them must exist.
         let made: Vec<u64> = self.known.0.keys().copied().collect();
         (made.len() as u64 == LEASES)
             .then_some(())

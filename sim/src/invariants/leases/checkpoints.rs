@@ -1,5 +1,5 @@
-//! A checkpoint never goes back: no answer shows a later counter with an earlier checkpoint than another answer does,
-//! whenever either came.
+//! A checkpoint never moves backwards: across all responses, in any order, a higher counter never has a lower
+//! checkpoint.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::lease_event::Lease;
 
 #[derive(Default)]
 pub(super) struct Checkpoints {
-    /// By lease and counter: the first and the last checkpoint that were shown with it.
+    /// The lowest and highest observed checkpoint, by lease and counter.
     shown: BTreeMap<u64, BTreeMap<u64, (u64, u64)>>,
 }
 

@@ -1,5 +1,5 @@
-//! A conditional write is done where its condition holds, and refused where it does not; what comes out is what it
-//! asks for. A query by owner finds what is that owner's.
+//! A conditional write succeeds if and only if its condition holds, and produces the requested state. A query by owner
+//! returns only that owner's leases.
 
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};

@@ -1,4 +1,4 @@
-//! A query by owner finds every lease that the owner is known to have, and has not been asked for by another.
+//! A query by owner returns every lease that the owner is known to hold, unless another worker has tried to take it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,14 +10,14 @@ use crate::lease_event::{Answer, Call, Lease, LeaseEvent, Write};
 #[derive(Default)]
 pub(super) struct Index {
     known: Known,
-    /// By query that has no answer yet: what its owner was known to have when it began.
+    /// For each query in flight, the leases that its owner was known to hold when it started.
     must_find: BTreeMap<u64, Vec<Lease>>,
-    /// Leases and the counters at which somebody asked to take them, from whom.
+    /// All attempts to take a lease, as (lease, counter, previous owner).
     takes: BTreeSet<(u64, u64, u64)>,
 }
 
 impl Index {
-    /// Whether somebody has asked for the lease as it was then or later.
+    /// Whether a worker has tried to take the lease from its owner, at this counter or a later one.
     fn may_be_taken(&self, lease: &Lease) -> bool {
         let from = (lease.number, lease.counter, 0);
         let to = (lease.number, u64::MAX, u64::MAX);

@@ -1,22 +1,23 @@
-//! What must hold of leases, one file each. Together it is that each lease is linearizable: that there is one order of
-//! all calls about it which explains every answer, and in which a call that ended before another began is the earlier.
+//! The invariants of leases, one per file. Together they prove that each lease is linearizable: one total order of its
+//! calls explains every response, and a call that completed before another started comes first in it.
 //!
-//! Porcupine searches for such an order (`tests/chaos/linearizable`). Here none need be searched for, for the workload
-//! leaves no choice: each write that is done raises the counter, or leaves it and raises the checkpoint, and no two
-//! writes that are asked for make the same of a lease, for a tenure has its own owner and each checkpoint its own
-//! position. So take the states that answers show, in the order of their counters and then of their checkpoints:
+//! Porcupine searches for such an order (`tests/chaos/linearizable`). No search is needed here, because the workload
+//! determines the order. Each successful write increases either the counter or the checkpoint. No two requested writes
+//! produce the same state, because each tenure has a unique owner and each checkpoint a unique position. So sort the
+//! observed states by counter and then by checkpoint:
 //!
-//! - That is an order of all of them: a later counter never comes with an earlier checkpoint (`checkpoints`), and a
-//!   counter has one owner and one author (`writers`).
-//! - Each state has the write that made it in front of it: what is shown was asked for before (`phantoms`), and the
-//!   write's condition holds of the state before (`conditions`; for one that was not told of it, because counters are
-//!   asked for one after the other, by who saw the one before).
-//! - Each answer stands behind its state, a refusal too: its condition does not hold of it (`conditions`).
-//! - The order keeps to time: who begins after an answer sees that answer's state or a later one (`reads`), and none
-//!   from before it was asked for (`phantoms`).
+//! - The order is total: a higher counter never has a lower checkpoint (`checkpoints`), and each counter has one owner
+//!   and one writer (`writers`).
+//! - Each state follows the write that produced it: an observed state was requested earlier (`phantoms`), and the
+//!   write's condition holds for the previous state (`conditions`). If the response omits that state, this follows
+//!   because a worker requests a counter only after it has seen the previous one.
+//! - Each response follows the state that it reports. So does a rejected write, whose condition fails for that state
+//!   (`conditions`).
+//! - The order respects real time: a call that starts after a response sees that response's state or a later one
+//!   (`reads`), and no state is seen before it was requested (`phantoms`).
 //!
-//! A write without an answer stands where its state is first shown, or nowhere. That nothing acknowledged is gone in
-//! the end is `acknowledged`; what follows from the items, and who holds them, are `index` and `replicas`.
+//! A write without a response takes effect where its state is first observed, or never. `acknowledged` checks that no
+//! acknowledged write is lost; `index` and `replicas` check the secondary index and the replicas' contents.
 
 mod acknowledged;
 mod checkpoints;
@@ -33,7 +34,7 @@ use super::Invariant;
 use crate::event::Event;
 use crate::lease_event::{Lease, LeaseEvent};
 
-/// Every one of them.
+/// All lease invariants.
 pub(super) fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(acknowledged::Acknowledged::default()),
@@ -47,7 +48,7 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
     ]
 }
 
-/// What an answer shows of leases; nothing if the event is none.
+/// The lease states that a response reveals. Empty for other events.
 fn shown(event: &Event) -> Vec<(u64, Option<Lease>)> {
     match event {
         Event::Lease(LeaseEvent::Answered { asked, answer, .. }) => asked.shown(answer),
@@ -55,7 +56,7 @@ fn shown(event: &Event) -> Vec<(u64, Option<Lease>)> {
     }
 }
 
-/// How far each lease is known to have come.
+/// The latest known state of each lease.
 #[derive(Clone, Default)]
 struct Known(BTreeMap<u64, Lease>);
 
@@ -71,7 +72,7 @@ impl Known {
         }
     }
 
-    /// Whether a lease as it is shown has come as far. `None` is one that is not there.
+    /// Checks that an observed lease is at least as recent as the known state. `None` is a missing lease.
     fn allows(&self, number: u64, shown: Option<&Lease>) -> Result<(), String> {
         let Some(known) = self.0.get(&number) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Nothing shows of a lease what nobody had asked for: a counter with its owner, or a checkpoint.
+//! Every observed owner, counter and checkpoint of a lease was requested by some write.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +9,9 @@ use crate::lease_event::{Call, Lease, LeaseEvent, Write};
 
 #[derive(Default)]
 pub(super) struct Phantoms {
-    /// Lease, owner and counter.
+    /// The requested (lease, owner, counter) triples.
     tenures: BTreeSet<(u64, u64, u64)>,
-    /// Lease and checkpoint.
+    /// The requested (lease, checkpoint) pairs.
     checkpoints: BTreeSet<(u64, u64)>,
 }
 

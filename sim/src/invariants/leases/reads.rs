@@ -1,5 +1,5 @@
-//! Who asks after an answer has come sees what that answer knew, or what was made of it since: a read, a scan, a query
-//! of the index, a refusal, and what a write was done on, at whatever machine.
+//! A call that starts after a response sees that response's state or a later one, on any machine. This covers reads,
+//! scans, index queries, and the items that successful and rejected writes return.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::lease_event::LeaseEvent;
 #[derive(Default)]
 pub(super) struct Reads {
     known: Known,
-    /// What was known when a call began that has no answer yet.
+    /// For each call in flight, the state that was known when it started.
     begun: BTreeMap<u64, Known>,
 }
 

@@ -1,5 +1,5 @@
-//! When all is healed every replica of the table holds the same, and the index of each, which no snapshot and no log
-//! carries, has the items that it should.
+//! After all faults have ended, every replica of the table has the same items. Its index, which is in neither snapshots
+//! nor the log, matches them.
 
 use super::super::{Invariant, Verdict};
 use crate::event::Event;

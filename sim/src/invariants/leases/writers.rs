@@ -1,5 +1,5 @@
-//! A counter of a lease has one author: of two who ask for the same one is refused. And it has one owner, whoever
-//! shows it.
+//! Each counter value of a lease has one writer: of two competing writes, one is rejected. All responses report the
+//! same owner for it.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ use crate::lease_event::{Answer, Call, LeaseEvent};
 
 #[derive(Default)]
 pub(super) struct Writers {
-    /// By lease and counter: the call that was told that it made it.
+    /// The call whose write succeeded, by lease and counter.
     authors: BTreeMap<(u64, u64), u64>,
-    /// By lease and counter.
+    /// The owner, by lease and counter.
     owners: BTreeMap<(u64, u64), u64>,
 }
 

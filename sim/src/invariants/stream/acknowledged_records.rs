@@ -1,5 +1,5 @@
-//! An acknowledged record is in its shard at the sequence number that its producer was told, with its bytes: whoever
-//! reads there, and at every machine when all is healed. What is read was put.
+//! An acknowledged record is stored intact at the sequence number that was returned to its producer. This holds for
+//! every read, and on every machine after all faults have ended. Every record that is read was put.
 
 use std::collections::BTreeMap;
 

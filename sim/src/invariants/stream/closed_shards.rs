@@ -1,4 +1,4 @@
-//! A shard that is closed gets nothing more: its end is where it is, whoever tells it.
+//! A closed shard receives no more records, and all nodes report the same end position for it.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use crate::stream_event::StreamEvent;
 
 #[derive(Default)]
 pub(super) struct ClosedShards {
-    /// The position behind the last record, of those that are known to be closed.
+    /// The position after the last record, for each shard that is known to be closed.
     ends: BTreeMap<u32, u64>,
-    /// The last position that is known to be taken.
+    /// The highest position that is known to hold a record, by shard.
     taken: BTreeMap<u32, u64>,
 }
 

@@ -1,5 +1,5 @@
-//! The open shards take every hash key, each once. A closed shard's children cover its keys exactly and begin after it,
-//! and what was once told of a shard stays so. Whatever node tells a version of the stream, it is the same.
+//! The open shards cover every hash key exactly once. A closed shard's children cover exactly its keys and open after
+//! it. A shard's description never changes, and all nodes describe a version of the stream identically.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,9 @@ use crate::workload::hash_of_key;
 
 #[derive(Default)]
 pub(super) struct Lineage {
-    /// Each version, and which machine told it first.
+    /// The shards of each stream version, and the first machine that reported it.
     versions: BTreeMap<u64, (MachineId, Vec<ShardRow>)>,
-    /// Each shard as it was first told.
+    /// The first observed description of each shard.
     first: BTreeMap<u32, ShardRow>,
 }
 
@@ -25,7 +25,7 @@ fn keys(shard: &ShardRow) -> (u128, u128) {
     (hash_of(&shard.first_hash), hash_of(&shard.last_hash))
 }
 
-/// Whether these ranges follow each other from the first key to the last.
+/// Whether the ranges cover `first..=last` without gaps or overlaps.
 fn cover(mut ranges: Vec<(u128, u128)>, (first, last): (u128, u128)) -> bool {
     ranges.sort_unstable();
     let meet = ranges
@@ -39,7 +39,7 @@ fn parents(shard: &ShardRow) -> impl Iterator<Item = u32> {
     [shard.parent, shard.adjacent_parent].into_iter().flatten()
 }
 
-/// Whether the children of a closed shard take its keys exactly.
+/// Checks that the children of a closed shard cover exactly its hash keys.
 fn has_heirs(shard: &ShardRow, shards: &[ShardRow]) -> Verdict {
     let of_it = |child: &&ShardRow| parents(child).any(|parent| parent == shard.number);
     let children: Vec<&ShardRow> = shards.iter().filter(of_it).collect();
@@ -57,9 +57,9 @@ fn has_heirs(shard: &ShardRow, shards: &[ShardRow]) -> Verdict {
     ))
 }
 
-/// Whether a shard begins after its parents, and takes no other keys than theirs if there are two.
+/// Checks that a shard opens after its parents, and that a merged shard covers exactly their hash keys.
 fn comes_after_its_parents(child: &ShardRow, shards: &BTreeMap<u32, &ShardRow>) -> Verdict {
-    // Nothing expires within a run: the parents are there.
+    // Nothing expires during a run, so the parents must still exist.
     let of: Vec<&ShardRow> = parents(child)
         .filter_map(|parent| shards.get(&parent).copied())
         .collect();
@@ -103,7 +103,7 @@ impl Lineage {
         children.try_for_each(|child| comes_after_its_parents(child, &by_number))
     }
 
-    /// Nothing of a shard changes but that it is closed, once.
+    /// Checks that a shard's description has not changed, except that it may have been closed.
     fn is_what_it_was(&mut self, shard: &ShardRow) -> Verdict {
         let first = self
             .first

@@ -1,4 +1,4 @@
-//! What must hold of a stream, one file each.
+//! The invariants of a stream, one per file.
 
 mod acknowledged_records;
 mod closed_shards;
@@ -16,7 +16,7 @@ use crate::net::MachineId;
 use crate::stream_event::{Reader, Seen, StreamEvent};
 use crate::world::FIRST_MEMBERS;
 
-/// Every one of them.
+/// All stream invariants.
 pub(super) fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(acknowledged_records::AcknowledgedRecords::default()),
@@ -33,7 +33,7 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
 /// A shard's number and a position in it.
 type Place = (u32, u64);
 
-/// What the sweeper read, at each machine where it came to the end.
+/// The positions that the sweeper has read on each machine.
 #[derive(Default)]
 struct Sweeps {
     reading: BTreeMap<MachineId, BTreeSet<Place>>,
@@ -61,7 +61,7 @@ impl Sweeps {
         }
     }
 
-    /// Whether each of these places was read at every machine of the cluster.
+    /// Checks that each of these positions was read on every machine of the cluster.
     fn must_have<'a>(&self, places: impl Iterator<Item = &'a Place> + Clone) -> Result<(), String> {
         if self.whole.len() < FIRST_MEMBERS {
             let machines: Vec<_> = self.whole.keys().collect();
@@ -83,7 +83,7 @@ impl Sweeps {
     }
 }
 
-/// The last position of an answer's records.
+/// The position of the last record, or 0 if there is none.
 fn last_of(records: &[Seen]) -> u64 {
     records.last().map_or(0, |record| record.position)
 }

@@ -1,5 +1,5 @@
-//! A reader sees no gap and no reordering: an answer has the records from the place that was asked for, one after the
-//! other, and goes on behind them; what stands later came later. (Nothing expires within a run.)
+//! A reader sees no gaps and no reordering: a response has consecutive records from the requested position, in order of
+//! arrival time, and its next position follows them. Nothing expires during a run.
 
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};

@@ -1,4 +1,4 @@
-//! What anybody has read stays there: nothing is older than the retention when a run ends.
+//! A record that has been read stays readable, because a run is shorter than the retention period.
 
 use std::collections::BTreeSet;
 

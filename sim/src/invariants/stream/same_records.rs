@@ -1,4 +1,4 @@
-//! All readers see the same: a place in a shard holds one record for ever, at whichever machine it is read.
+//! All readers agree: a position in a shard always holds the same record, on every machine.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::stream_event::{Reader, Seen, StreamEvent};
 
 #[derive(Default)]
 pub(super) struct SameRecords {
-    /// The record of a place, and who saw it first.
+    /// The record at each position, and the reader and machine that first saw it.
     seen: BTreeMap<Place, (Seen, Reader, MachineId)>,
 }
 

@@ -1,6 +1,6 @@
-//! The end of a shard is behind everything that was acknowledged or read before it was asked for, and a search by time
-//! finds the first record that came at that time or later: whoever begins there has missed nothing, and sees no older
-//! one of those that were there.
+//! The reported end of a shard is after every record that was acknowledged or read before the request. A search by time
+//! finds the first record that arrived at or after that time, so a reader that starts there misses nothing and sees no
+//! older record.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,9 @@ use crate::stream_event::StreamEvent;
 
 #[derive(Default)]
 pub(super) struct Search {
-    /// By shard: the last position that is known to be taken, with the moments at which that became known.
+    /// For each shard, the highest position known to hold a record, keyed by the time when that became known.
     taken: BTreeMap<u32, BTreeMap<u64, u64>>,
-    /// By shard and position: when a record had come, on the cluster's clock.
+    /// Each record's arrival time on the cluster's clock, by shard and position.
     arrived: BTreeMap<u32, BTreeMap<u64, u64>>,
 }
 
@@ -69,7 +69,8 @@ impl Invariant for Search {
                     return Ok(());
                 };
                 let missed = arrived.range(..since).find(|(_, came)| *came >= since_ms);
-                // Behind `next` it is what came while the answer was on its way, and the time may be yet to come.
+                // Ignore records from `next` on: they arrived while the response was in flight, and the requested time
+                // may be in the future.
                 let older = arrived
                     .range(since..next)
                     .find(|(_, came)| *came < since_ms);

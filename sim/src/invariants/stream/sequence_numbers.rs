@@ -1,5 +1,5 @@
-//! Records of a key that one producer puts one after the other have rising sequence numbers: across failovers, and from
-//! a shard into its children.
+//! Records that one producer puts sequentially with the same partition key have increasing sequence numbers, across
+//! failovers and resharding.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::stream_event::{Sequence, StreamEvent};
 
 #[derive(Default)]
 pub(super) struct SequenceNumbers {
-    /// The last that was acknowledged, by key, and its record. Each key has one producer.
+    /// The last acknowledged sequence number and record, by partition key. Each key has one producer.
     last: BTreeMap<u64, (Sequence, u64)>,
 }
 

@@ -1,6 +1,5 @@
-//! A message has one place in its topic: every answer that acknowledges it names the same, under the same id, however often
-//! it was published with its deduplication id, and every copy says that it comes from there. A run is shorter than the
-//! deduplication window.
+//! A message has one position and one ID in its topic, however often it is published with the same deduplication ID.
+//! Every acknowledgement and every delivery must report them. A run is shorter than the deduplication window.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +9,12 @@ use crate::topic_event::TopicEvent;
 
 #[derive(Default)]
 pub(super) struct Deduplication {
-    /// By number.
+    /// The position in the topic, by message number.
     positions: BTreeMap<u64, u64>,
     ids: BTreeMap<u64, u64>,
 }
 
-/// Notes what a message has; an error if it has another one.
+/// Records a message's value. Fails if a different value was recorded before.
 fn has(all: &mut BTreeMap<u64, u64>, number: u64, value: u64) -> Verdict {
     let known = *all.entry(number).or_insert(value);
     if known == value {

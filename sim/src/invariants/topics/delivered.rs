@@ -1,4 +1,4 @@
-//! What was acknowledged arrives: each queue that a message was addressed to has a copy in the end.
+//! Every acknowledged message eventually reaches each queue that it was addressed to.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! A group of a FIFO topic keeps its order: what its publisher publishes later stands later in the topic, and in each
-//! queue, in one partition, the group's messages stand as in the topic.
+//! A message group of a FIFO topic stays in order: later publishes get higher positions in the topic, and each queue
+//! stores the group in one partition, in the topic's order.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::topic_event::{Arrival, TopicEvent};
 
-/// What rises with what.
+/// A map whose values must increase with its keys.
 type Rising = BTreeMap<u64, u64>;
 
 #[derive(Default)]
 pub(super) struct GroupOrder {
-    /// By group: positions in the topic, by number. Numbers rise in the order in which a publisher publishes, and each
-    /// group has one publisher.
+    /// For each group, the topic positions by message number. Numbers increase in publish order, and each group has one
+    /// publisher.
     published: BTreeMap<u64, Rising>,
-    /// By queue and group: the partition, and positions in the topic, by positions in the queue.
+    /// For each queue and group, its partition and the topic positions by queue position.
     arrived: BTreeMap<(&'static str, u64), (PartitionId, Rising)>,
 }
 
@@ -38,7 +38,7 @@ impl GroupOrder {
     }
 }
 
-/// Notes that at `key` there is `value`; an error if not all values rise with their keys.
+/// Inserts `value` at `key`. Fails unless the values still increase with their keys.
 fn rises(all: &mut Rising, key: u64, value: u64) -> Verdict {
     all.insert(key, value);
     let before = all.range(..key).next_back();

@@ -1,34 +1,34 @@
-//! Which subscriptions there were while a message was published, as far as the subscribers were told.
+//! Tracks which subscriptions may have existed while a message was published, based on the responses to subscribers.
 //!
-//! A subscription is in one state after the other: not there, there with a filter, with another one, gone. A state may hold
-//! from when it was first asked for until the next one was answered. A message meets every state that may hold at some
-//! moment between its first try and its acknowledgement; if it was never acknowledged, at any later moment too.
+//! A subscription passes through states: absent, present with a filter, present with another filter, deleted. A state
+//! may be in effect from its first request until the next state is acknowledged. A message may meet any state that may
+//! be in effect between its first attempt and its acknowledgement, or at any later time if it is never acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::topic_event::{Filter, TopicEvent};
 use crate::workload::topic_of;
 
-/// A place in the order of events.
+/// A logical time: an index in the sequence of events.
 type Moment = u64;
 
 #[derive(Clone, Copy, Debug)]
 struct State {
-    /// None if it is gone.
+    /// `None` if the subscription is deleted.
     filter: Option<Filter>,
     begun: Moment,
     answered: Option<Moment>,
 }
 
-/// A subscription.
+/// The successive states of one subscription.
 #[derive(Debug)]
 pub(super) struct Life {
     queue: &'static str,
-    /// The first is that in which it was made.
+    /// The first state is the one in which it was created.
     states: Vec<State>,
 }
 
-/// A message.
+/// When a message was published and acknowledged.
 #[derive(Clone, Copy, Debug)]
 struct Published {
     topic: &'static str,
@@ -36,24 +36,24 @@ struct Published {
     acknowledged: Option<Moment>,
 }
 
-/// Whether a message is for a subscription.
+/// Whether a message must be delivered to a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Due {
     Must,
     MustNot,
-    /// The subscription was changed meanwhile.
+    /// The subscription changed during the publish, so both outcomes are valid.
     Either,
 }
 
-/// Everything that subscribers and publishers said and were told, and what came.
+/// The history of all subscribe and publish requests, their responses, and the deliveries.
 #[derive(Default)]
 pub(super) struct History {
     now: Moment,
     lives: BTreeMap<u64, Life>,
     published: BTreeMap<u64, Published>,
-    /// By queue: subscribes that nobody has answered. Each may yet make a subscription.
+    /// The subscribe requests without a response, by queue. Each may still create a subscription.
     open: BTreeMap<&'static str, Vec<Moment>>,
-    /// Messages that came for subscriptions, by both numbers.
+    /// The deliveries, as (message number, subscription number).
     pub(super) arrived: BTreeSet<(u64, u64)>,
 }
 
@@ -71,7 +71,7 @@ impl History {
                 filter,
             } => {
                 let open = self.open.entry(queue).or_default();
-                // Any of those that are open may have made it.
+                // Any of the unacknowledged requests may have created the subscription.
                 let begun = open.first().copied().unwrap_or(now);
                 open.pop();
                 self.lives.entry(*subscription).or_insert_with(|| Life {
@@ -126,7 +126,7 @@ impl History {
         }
     }
 
-    /// Whether a message is for a subscription, and what is known of that one.
+    /// Whether a message must be delivered to a subscription, and that subscription's history.
     pub(super) fn due(&self, number: u64, subscription: u64) -> (Due, Option<&Life>) {
         let life = self.lives.get(&subscription);
         let Some(published) = self.published.get(&number) else {
@@ -134,14 +134,14 @@ impl History {
         };
         let due = match life {
             Some(life) => life.due(number, *published),
-            // One that was made by a subscribe that nobody answered, and that nobody has found since.
+            // An unacknowledged subscribe may have created a subscription that no client has seen yet.
             None if self.open.values().any(|open| !open.is_empty()) => Due::Either,
             None => Due::MustNot,
         };
         (due, life)
     }
 
-    /// Every message that was acknowledged, with every subscription of its topic that it is for.
+    /// Every pair of an acknowledged message and a subscription that must receive it.
     pub(super) fn promised(&self) -> impl Iterator<Item = (u64, u64, &Life)> {
         let acknowledged = self.published.iter();
         let acknowledged = acknowledged.filter(|(_, of)| of.acknowledged.is_some());

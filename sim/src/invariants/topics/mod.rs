@@ -1,11 +1,12 @@
-//! What must hold of topics, one file each.
+//! The invariants of topics, one per file.
 //!
-//! Between a topic and a queue everything is once and in order: each message that was acknowledged is in each queue that it
-//! was addressed to (`delivered`), at one place (`once`), as it was published (`phantoms`), each group in the topic's order
-//! (`group_order`). Who it was addressed to follows from what the subscribers were told (`subscribed`, `unsubscribed`, by
-//! `history`). And a deduplication id is published once (`deduplication`).
+//! Delivery from a topic to a queue is exactly once and in order. Each acknowledged message reaches every queue that it
+//! was addressed to (`delivered`), once (`once`) and unmodified (`phantoms`), with each group in the topic's order
+//! (`group_order`). Its recipients must be consistent with the responses to subscribers (`subscribed` and
+//! `unsubscribed`, using `history`). A deduplication ID is published once (`deduplication`).
 //!
-//! Copies are counted by places in the queues' logs: a consumer may be given one place twice, as SQS has it.
+//! Duplicates are detected by position in the queues' logs, because a consumer may receive one position twice, as in
+//! SQS.
 
 mod deduplication;
 mod delivered;
@@ -21,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Invariant;
 use crate::topic_event::{Address, TopicEvent};
 
-/// Every one of them.
+/// All topic invariants.
 pub(super) fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(deduplication::Deduplication::default()),
@@ -34,11 +35,11 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
     ]
 }
 
-/// Who messages were addressed to, by number and by the id of the try.
+/// The recipients of each message, by message number and by the ID of the attempt.
 #[derive(Default)]
 struct Addressed {
     to: BTreeMap<u64, BTreeMap<u64, BTreeSet<Address>>>,
-    /// The id that an answer named, by number.
+    /// The acknowledged ID, by message number.
     acknowledged: BTreeMap<u64, u64>,
 }
 
@@ -56,7 +57,7 @@ impl Addressed {
         }
     }
 
-    /// Of each message that was acknowledged, who was to get it.
+    /// The recipients of each acknowledged message.
     fn of_acknowledged(&self) -> impl Iterator<Item = (u64, Option<&BTreeSet<Address>>)> {
         let acknowledged = self.acknowledged.iter();
         acknowledged.map(|(number, id)| {

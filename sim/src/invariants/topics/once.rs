@@ -1,4 +1,4 @@
-//! A message that was published is in a queue once: at one place of its log, however often it was tried, shipped and
+//! A published message is stored at one position of a queue's log, however often it was retried, transferred and
 //! received.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use crate::topic_event::TopicEvent;
 
 #[derive(Default)]
 pub(super) struct Once {
-    /// By queue and message.
+    /// The partition and position, by queue and message number.
     places: BTreeMap<(&'static str, u64), (PartitionId, u64)>,
 }
 

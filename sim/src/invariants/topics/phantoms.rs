@@ -1,5 +1,5 @@
-//! What arrives was published, with these bytes and in the form that the queue gets, and was addressed to this queue for
-//! this subscription: in some try, and if the message was acknowledged, in the one that the answer named.
+//! Every delivered message was published with the same bytes, has the format that its queue expects, and was addressed
+//! to that queue and subscription by some attempt. For an acknowledged message, that must be the acknowledged attempt.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Whoever has subscribed is served: a message that was published after the answer to a subscribe, or to a change of the
-//! filter, and acknowledged before anybody changed that again, is in the queue, if the filter lets it through.
+//! A subscription receives every message that matches its filter, if the message was published after the subscription
+//! or its filter was acknowledged, and was itself acknowledged before the next change.
 
 use super::history::History;
 use crate::event::Event;

@@ -1,6 +1,5 @@
-//! A queue gets nothing that nobody wanted it to have: nothing for a subscription that was gone, as its subscriber had been
-//! told, before the message was published; nothing for one that was asked for after the message was acknowledged; nothing
-//! that no filter of it lets through.
+//! A subscription receives no message that was published after its deletion was acknowledged, that was acknowledged
+//! before the subscription was requested, or that matches none of its filters.
 
 use super::history::{Due, History};
 use crate::event::Event;
@@ -24,7 +23,7 @@ impl Invariant for Unsubscribed {
     }
 
     fn end(&mut self) -> Verdict {
-        // Not before: the answers come later than the copies.
+        // Checked only at the end, because a delivery can precede the responses that justify it.
         for (number, subscription) in &self.history.arrived {
             if let (Due::MustNot, life) = self.history.due(*number, *subscription) {
                 return Err(format!(

@@ -1,4 +1,4 @@
-//! The calls, each noted when it leaves and when it is answered.
+//! Executes calls on the lease table, and records each request and response as an event.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::lease_event::{Answer, Call, LeaseEvent, Write};
 use crate::net::MachineId;
 use crate::workload::Shared;
 
-/// Why a node has no answer.
+/// Why a call failed.
 enum Failed {
     NoTable,
     Unknown,
@@ -28,7 +28,7 @@ impl From<RouteError> for Failed {
     }
 }
 
-/// Makes one call at a machine's node. None if nobody answers.
+/// Executes one call on a machine's node. Returns `None` if it fails or gets no response.
 pub(super) async fn call(
     shared: &Shared,
     machine: MachineId,
@@ -51,7 +51,7 @@ pub(super) async fn call(
                 };
                 query(&broker, table, query_of).await
             }
-            // A node that has not heard of the index yet.
+            // This node does not know the index yet.
             Call::OfOwner(_) => Err(Failed::Unknown),
         }
     });

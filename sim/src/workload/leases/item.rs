@@ -1,4 +1,4 @@
-//! A lease as an item of the table, and a write of it as the gateway would hand it on.
+//! Encodes leases as table items, and writes as the commands that the DynamoDB API would produce.
 
 use levada_engine::Partition;
 use levada_engine::proto::{
@@ -17,7 +17,7 @@ pub(super) const OWNER: &str = "leaseOwner";
 const COUNTER: &str = "leaseCounter";
 const CHECKPOINT: &str = "checkpoint";
 
-/// What can't be read has these, which nobody asks for.
+/// The value of a field that cannot be decoded. No write requests it.
 const STRANGE: u64 = u64::MAX;
 
 pub(super) fn owner_of(owner: u64) -> AttributeValue {
@@ -32,12 +32,12 @@ fn number_of(number: u64) -> AttributeValue {
     AttributeValue::N(Number::from(number))
 }
 
-/// The bytes by which the table knows a lease.
+/// The encoded primary key of a lease.
 pub(super) fn key(number: u64) -> bytes::Bytes {
     encode_item(&[(KEY.to_owned(), key_of(number))].into())
 }
 
-/// A lease as it was read; none if there are no bytes.
+/// Decodes a lease. Returns `None` for empty input.
 pub(super) fn read(bytes: &[u8]) -> Option<Lease> {
     if bytes.is_empty() {
         return None;
@@ -59,14 +59,14 @@ pub(super) fn read(bytes: &[u8]) -> Option<Lease> {
     })
 }
 
-/// The leases of a page, by number.
+/// Decodes the leases of a page, sorted by number.
 pub(super) fn read_all(items: &[bytes::Bytes]) -> Vec<Lease> {
     let mut leases: Vec<Lease> = items.iter().filter_map(|item| read(item)).collect();
     leases.sort_unstable();
     leases
 }
 
-/// What a partition holds of the leases, and what of them is in the index; none if it has no table.
+/// The leases in a partition's table and in its index. `None` if it has no table.
 pub(crate) fn held_by(partition: &Partition) -> Option<(Vec<Lease>, Vec<Lease>)> {
     let table = partition.tables().next()?;
     let page = |index: &str| {
@@ -80,7 +80,7 @@ pub(crate) fn held_by(partition: &Partition) -> Option<(Vec<Lease>, Vec<Lease>)>
     Some((page(""), page(INDEX)))
 }
 
-/// A scan that ends where the table does.
+/// A scan without limits.
 pub(super) fn everything() -> QueryTable {
     QueryTable {
         rows_max: u64::MAX,
@@ -89,16 +89,16 @@ pub(super) fn everything() -> QueryTable {
     }
 }
 
-/// How a write is put.
+/// Equivalent ways to express a write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
-    /// The next counter is added, and not set.
+    /// Increments the counter instead of setting it.
     pub(super) adds: bool,
-    /// The item before is asked for, and not the one after.
+    /// Returns the previous item instead of the resulting one.
     pub(super) wants_before: bool,
 }
 
-/// The write, without the table that it is for.
+/// Encodes a write. The caller sets the table.
 pub(super) fn write_of(number: u64, write: Write, form: Form) -> ItemWrite {
     let (condition, action) = match write {
         Write::Create { owner } => {

@@ -1,9 +1,9 @@
-//! Workers that share the leases of a table, as those of KCL do: they take them from each other, renew them, keep
-//! checkpoints in them, and read, scan and query them, each call at any node. The index by owner comes while they work.
-//! When all is healed a sweeper takes every lease once more and reads it at each node.
+//! Workers that share a lease table, as KCL workers do. They steal, renew and checkpoint leases, and read, scan and
+//! query them, each call on a random node. The index by owner is added while they run. After all faults have ended, a
+//! sweeper takes every lease once more and reads it on each node.
 //!
-//! A worker that takes a lease calls itself by a new number, so that whatever it asked for before is refused; and it
-//! takes the lease anew when a write of its own has no answer. So a checkpoint needs no condition but the owner.
+//! A worker uses a new owner ID whenever it takes a lease, so that its earlier writes are rejected. It also takes the
+//! lease again after a write without a response. A checkpoint therefore needs no condition other than the owner.
 
 mod calls;
 mod item;
@@ -29,14 +29,14 @@ pub(crate) use item::held_by;
 const NAME: &str = "reader-leases";
 const INDEX: &str = "LeaseOwnerToLeaseKeyIndex";
 const WORKERS: u64 = 3;
-/// Between two tries of what must succeed.
+/// The delay before a failed call is retried.
 const AGAIN: Duration = Duration::from_millis(100);
-/// The index comes within this time, in milliseconds.
+/// The index is added within this time, in milliseconds.
 const INDEX_MS_MAX: u64 = 10_000;
-/// It is looked this often whether the faults are over, in milliseconds.
+/// How often to check whether the faults have ended, in milliseconds.
 const LOOK_MS: u64 = 100;
 
-/// How far the work on the leases is.
+/// The progress of the lease workload.
 #[derive(Default)]
 pub(crate) struct Progress {
     workers_ended: AtomicU64,
@@ -60,7 +60,7 @@ impl Progress {
     }
 }
 
-/// Makes the table, then lets its clients loose.
+/// Creates the table and starts its clients.
 pub(super) async fn run(shared: Arc<Shared>) {
     until_done(&shared, "no table", |broker| async move {
         if find(&broker).await.is_some() {
@@ -86,7 +86,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     tokio::spawn(sweeper::run(shared));
 }
 
-/// Asks one machine after the other until one says that it is done.
+/// Retries an operation on one machine after another until it succeeds.
 async fn until_done<F>(
     shared: &Shared,
     not_yet: &str,
@@ -112,7 +112,7 @@ fn key_of(attribute: &str) -> KeySchema {
     }
 }
 
-/// Gives the table its index when there are items already.
+/// Adds the index after a delay, so that the table already has items.
 async fn add_index(shared: Arc<Shared>, mut random: Random) {
     let pause_ms = random.within(0..=INDEX_MS_MAX);
     for _ in 0..pause_ms / LOOK_MS {

@@ -1,5 +1,5 @@
-//! When all is healed and nobody works any more: takes every lease, which makes those that nobody came to make, and
-//! then reads all of them at each machine, in each way.
+//! Runs after the faults and the workers have ended. Takes every lease, creating any that are missing, and then reads,
+//! scans and queries them on each machine.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,10 +17,10 @@ const FORM: Form = Form {
     adds: false,
     wants_before: false,
 };
-/// A machine whose node says nothing so often is no member any more.
+/// After this many failures, a machine is assumed to have left the cluster.
 const FAILURES_MAX: u32 = 50;
 
-/// Ends when it has read everything.
+/// Returns when it has read everything.
 pub(super) async fn run(shared: Arc<Shared>) {
     while !(shared.drains() && shared.leases.nobody_works()) {
         tokio::time::sleep(AGAIN).await;
@@ -47,7 +47,7 @@ async fn take(shared: &Shared, number: u64) {
     }
 }
 
-/// Reads a lease and takes it from whoever has it. Whether that went well.
+/// Reads a lease and takes it from its owner. Returns whether that succeeded.
 async fn taken(shared: &Shared, machine: MachineId, number: u64) -> bool {
     let Some(Answer::Found(found)) = call(shared, machine, Call::Read(number), FORM).await else {
         return false;
@@ -65,7 +65,7 @@ async fn taken(shared: &Shared, machine: MachineId, number: u64) -> bool {
     matches!(done, Some(Answer::DoneTo(_)))
 }
 
-/// Whether everything could be read.
+/// Returns whether all leases could be read.
 async fn sweep(shared: &Shared, machine: MachineId) -> bool {
     let Some(Answer::Found(found)) = insist(shared, machine, Call::Scan).await else {
         return false;

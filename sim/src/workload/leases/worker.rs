@@ -11,18 +11,18 @@ use crate::net::MachineId;
 use crate::random::Random;
 use crate::workload::Shared;
 
-/// Pauses between calls, in milliseconds.
+/// The maximum delay between calls, in milliseconds.
 const PAUSE_MS_MAX: u64 = 240;
-/// Of a thousand turns: a lease is read; all are scanned; the index is asked; a lease is taken or made. The others
-/// are for the leases that it holds.
+/// The shares of steps that read a lease, scan the table, query the index, and take or create a lease, per thousand.
+/// The remaining steps update a lease that the worker holds.
 const READ_PER_MILLE: u64 = 120;
 const SCAN_PER_MILLE: u64 = 60;
 const QUERY_PER_MILLE: u64 = 120;
 const TAKE_PER_MILLE: u64 = 150;
-/// Of a thousand turns with a lease that it holds so many write a checkpoint, and the others renew it.
+/// The share of updates that write a checkpoint, per thousand. The others renew the lease.
 const CHECKPOINT_PER_MILLE: u64 = 600;
 
-/// Runs until all is healed.
+/// Runs until all faults have ended.
 pub(super) async fn run(shared: Arc<Shared>, random: Random) {
     let mut worker = Worker {
         shared,
@@ -41,9 +41,9 @@ pub(super) async fn run(shared: Arc<Shared>, random: Random) {
 struct Worker {
     shared: Arc<Shared>,
     random: Random,
-    /// What it last saw of each lease; `None` for one that it saw to be missing.
+    /// The last observed state of each lease. `None` if it was missing.
     seen: BTreeMap<u64, Option<Lease>>,
-    /// The owner that it is of the leases that it holds, as far as it knows.
+    /// The worker's owner ID for each lease that it believes it holds.
     held: BTreeMap<u64, u64>,
 }
 
@@ -57,7 +57,7 @@ impl Worker {
             adds: self.random.per_mille(500),
             wants_before: self.random.per_mille(500),
         };
-        // Where nothing can have been asked nothing need be taken anew.
+        // No request can reach a machine that is down, so skip the call and retain the leases.
         if !self.shared.access.is_open(machine) {
             return;
         }
@@ -87,7 +87,7 @@ impl Worker {
         }
     }
 
-    /// From whoever has it.
+    /// The write that takes a lease from its owner, or creates it.
     fn take(&self, lease: Option<Lease>) -> Write {
         let owner = self.shared.take_number();
         match lease {
@@ -100,7 +100,7 @@ impl Worker {
         }
     }
 
-    /// Goes on with one of those that it has.
+    /// Renews or checkpoints one of the leases that the worker holds.
     fn hold(&mut self) -> Call {
         let of_them = self.random.index(self.held.len());
         let held = self.held.iter().nth(of_them);
@@ -112,7 +112,7 @@ impl Worker {
         if !self.random.per_mille(CHECKPOINT_PER_MILLE) {
             return Call::Write(number, Write::Renew { owner, counter });
         }
-        // The numbers rise, whoever takes them.
+        // The counter is shared by all clients, so checkpoints increase across owners.
         let position = self.shared.take_number();
         Call::Write(number, Write::Checkpoint { owner, position })
     }
@@ -137,7 +137,7 @@ impl Worker {
             }
         }
         for (number, lease) in asked.shown(&answer) {
-            // Whose lease was taken finds that out when it writes the next time.
+            // A worker whose lease was stolen finds out only at its next write.
             let mine = self.held.get(&number);
             if mine.is_none() || lease.is_some_and(|lease| Some(&lease.owner) == mine) {
                 self.seen.insert(number, lease);

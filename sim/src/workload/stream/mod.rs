@@ -1,5 +1,5 @@
-//! A stream under work: producers put records, readers follow its shards at any node, and somebody splits and merges
-//! them meanwhile. When all is healed a sweeper reads everything once more at each node.
+//! The stream workload: producers put records, readers follow the shards on random nodes, and a resharder splits and
+//! merges them. After all faults have ended, a sweeper reads everything once more on each node.
 
 mod places;
 mod producer;
@@ -23,20 +23,20 @@ use crate::stream_event::{Seen, Sent, StreamEvent};
 use crate::trace::event;
 
 const NAME: &str = "clicks";
-/// Shards that it begins with.
+/// The initial number of shards.
 const SHARDS: u32 = 3;
 /// Longer than any run, so that nothing may expire.
 pub(crate) const RETENTION_HOURS: u32 = 24;
-/// A shard seals a block at this size.
+/// A shard's block is complete at this size.
 const BLOCK_BYTES: usize = 256 << 10;
 const PRODUCERS: u64 = 2;
 const READERS: u64 = 2;
-/// Partition keys of one producer.
+/// The number of partition keys per producer.
 const KEYS: u64 = 4;
-/// Between two tries of what must succeed.
+/// The delay before a failed call is retried.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How far the work on the stream is.
+/// The progress of the stream workload.
 #[derive(Default)]
 pub(crate) struct Progress {
     producers_ended: AtomicU64,
@@ -60,7 +60,7 @@ impl Progress {
     }
 }
 
-/// Makes the stream, then lets its clients loose.
+/// Creates the stream and starts its clients.
 pub(super) async fn run(shared: Arc<Shared>) {
     create(&shared).await;
     for n in 0..PRODUCERS {
@@ -108,7 +108,7 @@ async fn find(broker: &Broker) -> Option<Arc<Stream>> {
     found.ok().flatten()
 }
 
-/// What the stream consists of, as a node tells it.
+/// The event that reports a node's view of the stream's shards.
 fn described(machine: MachineId, stream: &Stream) -> StreamEvent {
     StreamEvent::Described {
         machine,
@@ -117,7 +117,7 @@ fn described(machine: MachineId, stream: &Stream) -> StreamEvent {
     }
 }
 
-/// Where a partition key falls to. Keys in order are as far apart as can be.
+/// The hash key of a partition key. Consecutive keys are spread far apart.
 pub(crate) fn hash_of_key(key: u64) -> u128 {
     u128::from(key + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15_F39C_C060_5CED_C835)
 }
@@ -128,7 +128,7 @@ fn digest_of(bytes: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// A record as it came; what has no number is record 0, which nobody sends.
+/// Decodes a record. One without a number becomes record 0, which no producer sends.
 fn seen(record: &Record) -> Seen {
     let number = record.payload.first_chunk::<8>();
     Seen {

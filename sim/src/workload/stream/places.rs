@@ -1,9 +1,8 @@
-//! Where a reader goes on in each shard. They are in its memory; readers that keep them in the cluster, in a lease
-//! table's checkpoints, will have them here.
+//! A reader's position in each shard, held in memory.
 
 use std::collections::BTreeMap;
 
-/// The places of one reader, by shard.
+/// The cursors of one reader, by shard.
 #[derive(Default)]
 pub(super) struct Places {
     next: BTreeMap<u32, Place>,
@@ -16,7 +15,7 @@ struct Place {
 }
 
 impl Places {
-    /// From where a shard is read next; 0 for its beginning.
+    /// The next position to read in a shard. 0 means its start.
     pub(super) fn of(&self, shard: u32) -> u64 {
         self.next.get(&shard).map_or(0, |place| place.next)
     }
@@ -26,7 +25,7 @@ impl Places {
         self.next.get(&shard).is_some_and(|place| place.at_end)
     }
 
-    /// Moves on, or back.
+    /// Moves a shard's cursor forward or backward.
     pub(super) fn put(&mut self, shard: u32, next: u64, at_end: bool) {
         self.next.insert(shard, Place { next, at_end });
     }

@@ -1,5 +1,5 @@
-//! Puts a few records at a time, and those that nobody acknowledged again: so some are in the stream twice. A key has
-//! one producer, which goes on to the next record of it when the last is acknowledged.
+//! A stream producer: puts small batches and retries unacknowledged records, so some are stored twice. Each partition
+//! key has one producer, which waits for a record's acknowledgement before it puts the key's next record.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,21 +15,21 @@ use crate::stream_event::{Sent, Sequence, StreamEvent};
 use crate::trace;
 use crate::workload::Shared;
 
-/// Records of one call.
+/// The maximum number of records per call.
 const RECORDS_MAX: u64 = 4;
-/// Pauses between calls, in milliseconds.
+/// The maximum delay between calls, in milliseconds.
 const PAUSE_MS_MAX: u64 = 500;
-/// Of a thousand records so many are large, so that some leave memory for blocks.
+/// The share of large records, per thousand. They make shards spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
 const ATTEMPTS_MAX: u32 = 8;
-/// Of a thousand calls that were acknowledged so many are made again all the same.
+/// The share of acknowledged calls that are repeated anyway, per thousand.
 const AGAIN_PER_MILLE: u64 = 50;
 
-/// A record, and how its invariants know it.
+/// A record's summary for the invariants, and the record itself.
 type Known = (Sent, StreamRecord);
 
-/// Runs until the sending ends.
+/// Runs until the send phase ends.
 pub(super) async fn run(shared: Arc<Shared>, mut random: Random, me: u64) {
     let is_tiered = shared.stream.is_tiered.load(Ordering::Relaxed);
     let large_bytes = if is_tiered {
@@ -81,7 +81,7 @@ fn record(number: u64, key: u64, size: Option<usize>) -> Known {
     (sent, record)
 }
 
-/// One call; those that were not acknowledged.
+/// Puts the records once, and returns those that were not acknowledged.
 async fn put(shared: &Shared, random: &mut Random, records: Vec<Known>) -> Vec<Known> {
     shared.note(Event::Stream(StreamEvent::PutBegun {
         records: records.iter().map(|(sent, _)| *sent).collect(),

@@ -1,5 +1,5 @@
-//! Follows every shard from its beginning, each read at any machine. Now and then it goes back, waits for the next
-//! record as a subscription does, or finds its place by time.
+//! A stream reader: follows every shard from its start, with each read on a random machine. Sometimes it rewinds, waits
+//! for the next record as a subscription does, or seeks by timestamp.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,23 +18,22 @@ use crate::stream_event::{Reader, StreamEvent};
 use crate::trace;
 use crate::workload::Shared;
 
-/// Pauses between reads, in milliseconds.
+/// The maximum delay between reads, in milliseconds.
 const PAUSE_MS_MAX: u64 = 300;
 const WAIT_MS_MAX: u64 = 400;
 const RECORDS_MAX: u64 = 20;
 const BYTES_MAX: u64 = 64 * 1024;
-/// Of a thousand turns: the stream is looked at again; a shard is read again from an earlier place; its ends are asked
-/// for; the read waits.
+/// The shares of steps that describe the stream, rewind a shard, seek in it, and wait for records, per thousand.
 const LOOK_PER_MILLE: u64 = 100;
 const BACK_PER_MILLE: u64 = 30;
-/// So many records back at most, or it would never see the end.
+/// The maximum number of records to rewind. More would prevent the reader from catching up.
 const BACK_MAX: u64 = 30;
 const SEARCH_PER_MILLE: u64 = 60;
 const WAIT_PER_MILLE: u64 = 300;
-/// A search asks for a time so much before or behind that of a record that is known.
+/// A seek uses a timestamp up to this far before or after that of a known record.
 const SEARCH_MS: u64 = 1_500;
 
-/// Runs until all is healed; then the sweeper reads everything.
+/// Runs until all faults have ended. The sweeper then reads everything.
 pub(super) async fn run(shared: Arc<Shared>, random: Random, me: u64) {
     let mut follower = Follower {
         shared,
@@ -57,14 +56,14 @@ struct Follower {
     random: Random,
     me: u64,
     places: Places,
-    /// The version of the stream that each machine told last.
+    /// The stream version that each machine last reported.
     versions: BTreeMap<MachineId, u64>,
-    /// When the last record that it saw of a shard had arrived.
+    /// The arrival time of the last record read from each shard.
     arrived_ms: BTreeMap<u32, u64>,
 }
 
 impl Follower {
-    /// One call. Gives the stream as it is known afterwards.
+    /// Executes one call, and returns the latest known description of the stream.
     async fn turn(&mut self, stream: Option<Arc<Stream>>) -> Option<Arc<Stream>> {
         let machine = self.random.index(self.shared.access.machines());
         let Some(stream) = stream.filter(|_| !self.random.per_mille(LOOK_PER_MILLE)) else {
@@ -172,7 +171,7 @@ impl Follower {
             next: ends.next,
             since: ends.since,
         }));
-        // What it has not seen yet comes first, or a gap would be its own.
+        // Only seek backward, so that the reader does not skip records itself.
         if ends.since <= self.places.of(number) {
             self.places.put(number, ends.since, false);
         }

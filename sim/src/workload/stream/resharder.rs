@@ -1,4 +1,4 @@
-//! Has shards split, merged and counted anew, one change after the other, as the gateway lets users do it.
+//! Splits and merges shards and updates the shard count, one change at a time, as the Kinesis API allows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use crate::random::Random;
 use crate::trace::event;
 use crate::workload::Shared;
 
-/// Between two changes, in milliseconds.
+/// The delay between two changes, in milliseconds.
 const PAUSE_MS_MIN: u64 = 500;
 const PAUSE_MS_MAX: u64 = 6_000;
-/// Open shards. More would only be idle.
+/// The maximum number of open shards. More would only be idle.
 const OPEN_MAX: usize = 6;
-/// A shard is cut at a multiple of this part of it.
+/// A shard's hash range is divided into this many steps, and split at one of them.
 const PARTS: u128 = 1_000;
 
-/// What was drawn, before the stream was looked at.
+/// The random choices for a change, drawn before the stream is described.
 #[derive(Clone, Copy)]
 struct Draw {
     kind: u64,
@@ -33,7 +33,7 @@ enum Step {
     Count(u32),
 }
 
-/// Runs until the sending ends.
+/// Runs until the send phase ends.
 pub(super) async fn run(shared: Arc<Shared>, mut random: Random) {
     loop {
         let pause = random.within(PAUSE_MS_MIN..=PAUSE_MS_MAX);
@@ -57,7 +57,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut random: Random) {
     }
 }
 
-/// What was asked for, and whether it was begun.
+/// Requests a change. Returns it, and whether it was started.
 async fn change(broker: &Broker, draw: Draw) -> Option<(Step, bool)> {
     let stream = find(broker).await?;
     if stream.row.status() != StreamStatus::Active {
@@ -82,7 +82,7 @@ fn choose(stream: &Stream, draw: Draw) -> Option<Step> {
         }
         1 if open.len() > 1 => {
             let low = pick(open.len() - 1);
-            // Either may be named first.
+            // Either shard may be named first.
             let (a, b) = if draw.cut.is_multiple_of(2) {
                 (low, low + 1)
             } else {

@@ -1,5 +1,5 @@
-//! When all is healed and nobody puts any more: waits until the last change of shards is done, and reads every shard
-//! from its beginning to its end at each machine.
+//! Runs after the faults and the producers have ended. Waits for the last resharding to finish, and then reads every
+//! shard completely on each machine.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,10 +16,10 @@ use crate::workload::Shared;
 
 const RECORDS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 1 << 20;
-/// A machine whose node says nothing so often is no member any more.
+/// After this many failures, a machine is assumed to have left the cluster.
 const FAILURES_MAX: u32 = 50;
 
-/// Ends when it has read everything.
+/// Returns when it has read everything.
 pub(super) async fn run(shared: Arc<Shared>) {
     while !(shared.drains() && shared.stream.nobody_puts()) {
         tokio::time::sleep(AGAIN).await;
@@ -33,7 +33,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     shared.stream.swept.store(true, Ordering::Relaxed);
 }
 
-/// The stream when nothing of it is being changed any more.
+/// Waits until no resharding is in progress, and returns the stream.
 async fn settled(shared: &Shared) -> Arc<Stream> {
     let mut machine = 0;
     loop {
@@ -66,7 +66,7 @@ async fn sweep(shared: &Shared, machine: MachineId, stream: &Stream) -> bool {
 async fn sweep_shard(shared: &Shared, machine: MachineId, shard: &ShardRow) -> Option<()> {
     let mut failures = 0;
     let (mut from, mut end) = (0, None);
-    // Positions begin at 1, also where there is nothing.
+    // Positions start at 1, even in an empty shard.
     while end.is_none_or(|end| from.max(1) < end) {
         if failures > FAILURES_MAX {
             event!(shared.trace, "machine {machine} can't read {shard:?}");

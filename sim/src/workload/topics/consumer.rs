@@ -1,4 +1,4 @@
-//! Takes what arrived in the topics' queues, one queue after the other, and deletes it.
+//! Receives and deletes messages from randomly chosen subscribed queues.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use crate::random::Random;
 use crate::topic_event::TopicEvent;
 use crate::workload::Shared;
 
-/// For how long what is received stays hidden.
+/// The visibility timeout of a receive.
 const VISIBILITY_MS: u64 = 2_000;
-/// Pauses between two receives, in milliseconds, when nothing was there.
+/// The maximum delay after an empty receive, in milliseconds.
 const PAUSE_MS_MAX: u64 = 150;
-/// Of a thousand answers so many are forgotten, until all is healed.
+/// The share of received batches that are abandoned during the faults, per thousand.
 const FORGOTTEN_PER_MILLE: u64 = 100;
 
-/// Runs for ever.
+/// Runs forever.
 pub(super) async fn run(
     shared: Arc<Shared>,
     queues: Arc<Vec<(&'static str, Arc<Queue>)>>,
@@ -33,7 +33,7 @@ pub(super) async fn run(
     }
 }
 
-/// One receive, and the delete of what it gave. Whether it gave anything.
+/// Receives once and deletes the messages. Returns whether there were any.
 async fn take(
     shared: &Shared,
     name: &'static str,
@@ -70,7 +70,7 @@ async fn take(
     let deleted = shared.access.call(machine, move |broker| async move {
         broker.delete(&of, &receipts).await
     });
-    // Without an answer they come again, or not.
+    // If the delete fails, the messages may be delivered again.
     let _ = deleted.await;
     true
 }

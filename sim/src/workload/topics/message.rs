@@ -1,5 +1,5 @@
-//! What is published, and what of it can be told from a copy: number and form, filled up if it is large, and behind it for
-//! whom it is and where it is in the topic.
+//! The payload of a published message: its number and variant, and padding if it is large. The broker appends the
+//! subscription and the position in the topic.
 
 use bytes::Bytes;
 use levada_broker::ReceivedMessage;
@@ -9,20 +9,20 @@ use crate::topic_event::Arrival;
 const LARGE_BYTES: usize = 24 * 1024;
 const HEAD_BYTES: usize = 9;
 const TAIL_BYTES: usize = 16;
-/// What can't be read has these, which nobody sends.
+/// The value of a field that cannot be decoded. No publisher sends it.
 const STRANGE: u64 = u64::MAX;
 
-/// A message as its publisher made it.
+/// A message as its publisher created it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Message {
     pub(super) number: u64,
-    /// FIFO: its group.
+    /// The message group, on a FIFO topic.
     pub(super) group: Option<u64>,
     pub(super) is_large: bool,
 }
 
 impl Message {
-    /// One of its two forms.
+    /// Encodes one of the message's two payload variants.
     pub(super) fn form(&self, form: u8) -> Bytes {
         let mut bytes = self.number.to_be_bytes().to_vec();
         bytes.push(form);
@@ -33,12 +33,12 @@ impl Message {
     }
 }
 
-/// What a copy ends with; the broker adds the position.
+/// The suffix for one subscription's payload. The broker appends the position.
 pub(super) fn suffix(subscription: u64) -> Bytes {
     Bytes::copy_from_slice(&subscription.to_be_bytes())
 }
 
-/// A copy as it was received. One whose bytes are not those of any message is message 2^64 - 1.
+/// Decodes a received message. A corrupt payload yields message number 2^64 - 1.
 pub(super) fn arrival(message: &ReceivedMessage) -> Arrival {
     let read = read(&message.record.payload);
     let (number, form, subscription, published_at) =

@@ -1,6 +1,6 @@
-//! Topics under work: publishers publish batches to them, each at any node, and choose by filters which subscriptions a
-//! message is for, as the gateway does; somebody subscribes queues, changes their filters and takes them away again. Consumers
-//! take what arrives, which says for whom and as what it was published.
+//! The topic workload. Publishers publish batches on random nodes, and apply the subscriptions' filters as the SNS API
+//! does. A subscriber subscribes queues, changes their filters and unsubscribes them. Consumers receive the messages,
+//! whose payloads identify the subscription and the publish.
 
 mod consumer;
 mod message;
@@ -26,7 +26,7 @@ struct Plan {
     name: &'static str,
     fifo: bool,
     publishers: u64,
-    /// Its subscribers, at times.
+    /// The queues that are subscribed to it from time to time.
     queues: [&'static str; 4],
 }
 
@@ -57,20 +57,20 @@ const PLANS: [Plan; 3] = [
 ];
 
 const CONSUMERS: u64 = 2;
-/// Between two tries of what must succeed.
+/// The delay before a failed call is retried.
 const AGAIN: Duration = Duration::from_millis(100);
-/// Where a subscription has its filter.
+/// The subscription attribute that stores the filter.
 const FILTER: &str = "FilterPolicy";
 
-/// How far the work on the topics is.
+/// The progress of the topic workload.
 #[derive(Default)]
 pub(crate) struct Progress {
-    /// Publishers and subscribers.
+    /// The number of publishers and subscribers that have finished.
     ended: AtomicU64,
 }
 
 impl Progress {
-    /// Whether nobody publishes, subscribes or unsubscribes any more.
+    /// Whether all publishers and subscribers have finished.
     pub(crate) fn has_ended(&self) -> bool {
         let all: u64 = PLANS.iter().map(|plan| plan.publishers + 1).sum();
         self.ended.load(Ordering::Relaxed) == all
@@ -81,7 +81,7 @@ impl Progress {
     }
 }
 
-/// In which form a queue gets what is published: there are two, and every other queue of a topic gets the second.
+/// The payload variant that a queue receives. A topic's queues alternate between the two variants.
 pub(crate) fn form_of(queue: &str) -> u8 {
     let places = PLANS.iter().flat_map(|plan| plan.queues.iter().enumerate());
     let mut of_it = places.filter(|(_, name)| **name == queue);
@@ -94,7 +94,7 @@ pub(crate) fn topic_of(queue: &str) -> Option<&'static str> {
     plan.map(|plan| plan.name)
 }
 
-/// Makes the topics and their queues, then lets their clients loose.
+/// Creates the topics and their queues, and starts their clients.
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut queues: Vec<(&'static str, Arc<Queue>)> = Vec::new();
     for plan in PLANS {

@@ -1,6 +1,6 @@
-//! Publishes batches of messages, one after the other. What a batch's node knows of the topic decides who gets its messages;
-//! if the topic has changed meanwhile the node decides anew, under the same ids. On a FIFO topic a batch that nobody
-//! acknowledged is published again, under new ids and the same deduplication ids.
+//! Publishes batches of messages sequentially. The serving node's view of the topic determines the recipients; if that
+//! view is stale, the node chooses them again with the same message IDs. On a FIFO topic, an unacknowledged batch is
+//! retried with new message IDs and the same deduplication IDs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,25 +16,25 @@ use crate::random::Random;
 use crate::topic_event::{Address, Filter, TopicEvent};
 use crate::workload::Shared;
 
-/// Messages of one call.
+/// The maximum number of messages per call.
 const MESSAGES_MAX: u64 = 3;
-/// Groups of a FIFO topic that one publisher publishes to.
+/// The number of FIFO message groups per publisher.
 const GROUPS: u64 = 2;
-/// Pauses between calls, in milliseconds.
+/// The maximum delay between calls, in milliseconds.
 const PAUSE_MS_MAX: u64 = 700;
-/// Of a thousand messages so many are large, so that some leave memory for blocks.
+/// The share of large messages, per thousand. They make queues spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 50;
-/// A FIFO batch that nobody answers is published again, so often at most.
+/// The maximum number of attempts of a FIFO batch.
 const ATTEMPTS_MAX: u32 = 8;
-/// Of a thousand acknowledged FIFO batches so many are published again all the same.
+/// The share of acknowledged FIFO batches that are repeated anyway, per thousand.
 const AGAIN_PER_MILLE: u64 = 100;
-/// How often a node addresses a batch because the topic has changed: as the gateway has it.
+/// How often a node chooses the recipients again because the topic has changed. Matches the SNS API.
 const ADDRESSED_MAX: u32 = 16;
 
-/// A message, and the id of this try.
+/// A message, and its ID in this attempt.
 type Tried = (Message, [u8; 16]);
 
-/// Runs until the sending ends.
+/// Runs until the send phase ends.
 pub(super) async fn run(shared: Arc<Shared>, plan: Plan, mut random: Random, me: u64) {
     while shared.sends() {
         let count = random.within(1..=MESSAGES_MAX);
@@ -51,7 +51,7 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, mut random: Random, me:
         let mut published_again = false;
         for _ in 0..attempts {
             if publish(&shared, plan, &mut random, &messages).await {
-                // As a publisher does that did not hear of the answer.
+                // Sometimes repeat the publish, as if the response had been lost.
                 if published_again || !random.per_mille(AGAIN_PER_MILLE) {
                     break;
                 }
@@ -64,7 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, mut random: Random, me:
     shared.topics.one_ends();
 }
 
-/// One call. Whether it was acknowledged.
+/// Publishes a batch once. Returns whether it was acknowledged.
 async fn publish(
     shared: &Arc<Shared>,
     plan: Plan,
@@ -106,7 +106,7 @@ fn head_of(id: &[u8]) -> u64 {
         .map_or(0, |head| u64::from_be_bytes(*head))
 }
 
-/// What the node does.
+/// The part of a publish that runs on the node.
 async fn publish_at(
     broker: &Broker,
     shared: &Shared,
@@ -161,7 +161,7 @@ fn destination((address, queue): (Address, Arc<Queue>)) -> Destination {
     }
 }
 
-/// Who gets a message of those that have subscribed.
+/// The subscribers whose filters match a message.
 async fn addressed(
     broker: &Broker,
     audience: &Audience,
@@ -170,7 +170,7 @@ async fn addressed(
 ) -> Option<Vec<(Address, Arc<Queue>)>> {
     let mut to = Vec::new();
     for subscription in &audience.subscriptions {
-        // Made once for each version of the row, as the gateway has it.
+        // Computed once per version of the row, as in the SNS API.
         let filter = subscription.derived(|row| row.attribute(FILTER).and_then(|f| f.parse().ok()));
         let filter = Filter((*filter?)?);
         if !filter.lets_through(number) {

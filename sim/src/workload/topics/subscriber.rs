@@ -1,5 +1,5 @@
-//! Subscribes a topic's queues, changes their filters and ends subscriptions, one thing after the other; what was begun is
-//! asked for until somebody says that it is done.
+//! Subscribes a topic's queues, changes their filters and unsubscribes them, one operation at a time. Each operation is
+//! retried until it is acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use crate::random::Random;
 use crate::topic_event::{Filter, TopicEvent};
 use crate::workload::Shared;
 
-/// Between two changes, in milliseconds.
+/// The maximum delay between two changes, in milliseconds.
 const PAUSE_MS_MAX: u64 = 2_500;
-/// Of a thousand changes of a subscription so many end it; the others change its filter.
+/// The share of changes that unsubscribe, per thousand. The others change the filter.
 const ENDS_PER_MILLE: u64 = 500;
 const PROTOCOL: &str = "sqs";
 
-/// Runs until the sending ends.
+/// Runs until the send phase ends.
 pub(super) async fn run(shared: Arc<Shared>, plan: Plan, random: Random) {
     let mut subscriber = Subscriber {
         shared: shared.clone(),
@@ -44,7 +44,7 @@ struct Subscriber {
     shared: Arc<Shared>,
     plan: Plan,
     random: Random,
-    /// The numbers of the subscriptions that there are, as far as it knows.
+    /// The subscription number of each queue that is known to be subscribed.
     subscribed: BTreeMap<&'static str, u64>,
 }
 
@@ -126,7 +126,7 @@ impl Subscriber {
     }
 }
 
-/// The subscription's number, and the filter that it has: one that was there already keeps its own.
+/// Returns the subscription's number and filter. An existing subscription retains its filter.
 async fn subscribe(
     broker: &Broker,
     plan: Plan,
@@ -148,7 +148,7 @@ async fn subscribe(
     Some((subscribed.row.subscription, Filter(filter)))
 }
 
-/// Whether it is done.
+/// Returns whether the change succeeded.
 async fn set_filter(broker: &Broker, subscription: u64, filter: Filter) -> bool {
     if broker.catch_up_catalog().await.is_err() {
         return false;
@@ -162,7 +162,7 @@ async fn set_filter(broker: &Broker, subscription: u64, filter: Filter) -> bool 
     matches!(broker.set_subscription(row, None).await, Ok(Ok(_)))
 }
 
-/// Whether it is done. One that is gone is, as the gateway has it.
+/// Returns whether it succeeded. A missing subscription counts as success, as in the SNS API.
 async fn unsubscribe(broker: &Broker, plan: Plan, subscription: u64) -> bool {
     let Some(topic) = find(broker, plan.name).await else {
         return false;

@@ -1,5 +1,5 @@
-//! What the management pages say and operations do. The server knows the node; the gateway only carries the
-//! words.
+//! The interface to the node's health checks, metrics, status and admin operations. The server implements it; the
+//! gateway only handles HTTP.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,10 +8,10 @@ use bytes::Bytes;
 use levada_host::admin::AdminResult;
 use serde_json::{Value, json};
 
-/// What becomes of an operation.
+/// The future of an admin operation.
 pub type Operation = Pin<Box<dyn Future<Output = AdminAnswer> + Send>>;
 
-/// The answer to an operation.
+/// The response to an admin operation.
 #[derive(Debug)]
 pub struct AdminAnswer {
     /// The HTTP status.
@@ -23,7 +23,7 @@ pub struct AdminAnswer {
 }
 
 impl AdminAnswer {
-    /// A document.
+    /// A JSON response.
     pub fn json(status: u16, document: &Value) -> Self {
         Self {
             status,
@@ -32,7 +32,7 @@ impl AdminAnswer {
         }
     }
 
-    /// Why it was not carried out.
+    /// An error response with a message.
     pub fn failed(status: u16, why: &str) -> Self {
         Self::json(status, &json!({ "error": why }))
     }
@@ -55,10 +55,10 @@ impl From<AdminResult> for AdminAnswer {
     }
 }
 
-/// Implemented by the server, called by the front for `GET /health/*`, `/metrics` and `/_levada/status`, and
-/// for `POST /_levada/...`.
+/// The node's admin interface. The server implements it, and the gateway calls it for `GET /health/*`, `/metrics` and
+/// `/_levada/status`, and for `POST /_levada/...`.
 pub trait Admin: Send + Sync + 'static {
-    /// Whether clients can be served here, else why not.
+    /// Whether the node is ready to serve clients. The error gives the reason.
     fn ready(&self) -> Result<(), String>;
 
     /// Whether a load balancer should send requests to the node, or else why not.
@@ -66,8 +66,8 @@ pub trait Admin: Send + Sync + 'static {
         self.ready()
     }
 
-    /// Like [`Self::ready`] until that has succeeded once, and then like [`Self::serving`]. Kubernetes uses one probe both to
-    /// pace rollouts and to select a Service's endpoints.
+    /// Like [`Self::ready`] until that has succeeded once, and then like [`Self::serving`]. Kubernetes uses one probe
+    /// both to gate rollouts and to select a Service's endpoints.
     fn ready_then_serving(&self) -> Result<(), String> {
         self.ready()
     }
@@ -75,6 +75,6 @@ pub trait Admin: Send + Sync + 'static {
     fn metrics(&self) -> String;
     /// The document of `/_levada/status`, in JSON.
     fn status(&self) -> String;
-    /// Carries out the operation of `POST /_levada/<name>`; `body` is JSON. Called only for those who may.
+    /// Executes the operation of `POST /_levada/<name>`; `body` is JSON. The caller has already been authorized.
     fn operate(&self, name: &str, body: Bytes) -> Operation;
 }

@@ -1,9 +1,10 @@
-//! Who may operate the cluster over HTTP: `POST /_levada/...`.
+//! Access control for admin operations (`POST /_levada/...`).
 //!
-//! Where callers must prove who they are, an operator is a user of the default account (`admin_scope.rs`) with a permission for `levada:...`, or whoever can read the
-//! token in the node's data directory; a token of the configuration is good for backups. Elsewhere being on the machine is what counts. A browser on it must not be led by a stranger's page, and a proxy on it must not lend its address
-//! to whom it serves: a body must say that it is JSON, which a page can't without asking first, and a request that
-//! says it was passed on is refused.
+//! If authentication is enforced, an operator is a user of the default account (`admin_scope.rs`) with a `levada:...`
+//! permission, or a caller with the token from the node's data directory. A configured backup token permits only
+//! backups. Otherwise, callers on the loopback are trusted. To stop cross-site requests from a local browser, the body
+//! must be declared as JSON, which requires a CORS preflight. To stop a local proxy from lending its address to remote
+//! clients, forwarded requests are rejected.
 
 use std::net::SocketAddr;
 
@@ -26,7 +27,7 @@ use levada_host::web::response::{self, HttpResponse};
 const PREFIX: &str = "/_levada/";
 const JSON: &str = "application/json";
 const OUTBOX: &str = "/_levada/outbox";
-/// What a request has that was passed on, or that a page in a browser makes.
+/// Headers that show that a request came through a proxy or from a web page.
 const NOT_FROM_HERE: [HeaderName; 4] = [
     HeaderName::from_static("x-real-ip"),
     header::FORWARDED,
@@ -34,12 +35,12 @@ const NOT_FROM_HERE: [HeaderName; 4] = [
     header::ORIGIN,
 ];
 
-/// What a caller from elsewhere sends who may make backups, and nothing else.
+/// The header with the token that permits backups, and nothing else, from other machines.
 pub const BACKUP_TOKEN: HeaderName = HeaderName::from_static("x-levada-backup-token");
-/// The operations that a backup is made of.
+/// The name prefix of backup operations.
 const OF_BACKUPS: &str = "backup/";
 
-/// What a caller sends who can read the node's data directory.
+/// The header with the token from the node's data directory.
 pub const OPERATOR_TOKEN: HeaderName = HeaderName::from_static("x-levada-operator-token");
 
 /// The client's address, and whether its connection uses TLS.
@@ -56,7 +57,7 @@ pub(crate) struct Authorized {
 /// Authenticates and authorizes the caller of the operation `name`.
 ///
 /// # Errors
-/// Why this caller may not, where callers must prove who they are.
+/// Returns the error response if authentication is enforced and the caller is not permitted.
 pub(crate) async fn operator(
     gateway: &Gateway,
     (peer, is_tls): Source,
@@ -125,7 +126,8 @@ const WITHOUT_MAJORITY: &[&str] = &[
 /// The error for an operation that [must wait](must_wait_for_mode).
 pub(crate) const MODE_UNCONFIRMED: &str = "this node has not reached a majority of the members since it started; retry, or see `levada cluster status`";
 
-/// Whether the node would admit anybody to `name` by a mode that it has not confirmed: the cluster may have switched to `enforce`.
+/// Whether the node would admit any caller to `name` under an unconfirmed auth mode: the cluster may have switched to
+/// `enforce`.
 pub(crate) fn must_wait_for_mode(gateway: &Gateway, name: &str) -> bool {
     let identity = gateway.identity();
     !WITHOUT_MAJORITY.contains(&name)
@@ -133,7 +135,7 @@ pub(crate) fn must_wait_for_mode(gateway: &Gateway, name: &str) -> bool {
             .is_ok_and(|identity| !identity.is_settled() && identity.mode() != AuthMode::Enforce)
 }
 
-/// The service for which operations are signed.
+/// The service name in the signatures of admin operations.
 const SIGNED_FOR: &str = "levada";
 
 fn must_prove(error: &AwsError) -> HttpResponse {
@@ -146,13 +148,13 @@ fn must_prove(error: &AwsError) -> HttpResponse {
     )
 }
 
-/// Whether a request brings a token. How long that takes does not tell how much of it is right.
+/// Whether `header` contains `token`. The comparison takes constant time.
 fn is_in(token: &str, header: &HeaderName, headers: &HeaderMap) -> bool {
     let sent = headers.get(header);
     is_same(token, sent.map_or(&[][..], |value| value.as_bytes()))
 }
 
-/// Who may carry out this operation, as its request stands.
+/// The addresses from which this operation is allowed. A valid backup token allows backups from any address.
 pub(crate) fn callers_of(
     options: &GatewayOptions,
     name: &str,
@@ -173,7 +175,8 @@ pub(crate) fn name_of(path: &str) -> Option<&str> {
     path.strip_prefix(PREFIX)
 }
 
-/// The outbox, or an entry of it, if that is what is asked for by GET: for people, and for tests that look for a mail.
+/// Serves a GET of metrics, status, the outbox or an outbox entry, after checking access. People and tests read emails
+/// from the outbox. Returns `None` for other paths.
 pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Option<HttpResponse> {
     if let Some(page) = gateway.page(head.uri.path()) {
         return Some(match may_not_read(gateway, source, head).await {
@@ -193,8 +196,8 @@ pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Opt
     )
 }
 
-/// Why a caller may not read metrics and status, where callers must prove who they are: from this machine everybody may, from
-/// elsewhere who has the token for it, or the key of a user.
+/// Returns an error response if the caller may not read metrics and status while authentication is enforced. Local
+/// callers always may; remote ones need the metrics token or a user's access key.
 async fn may_not_read(gateway: &Gateway, source: Source, head: &Parts) -> Option<HttpResponse> {
     let is_here = who_may_not(AdminCallers::Loopback, source.0, &head.headers).is_none();
     let token = gateway.options.metrics_token.as_ref();
@@ -214,7 +217,7 @@ async fn may_not_read(gateway: &Gateway, source: Source, head: &Parts) -> Option
         .err()
 }
 
-/// What an operation answered.
+/// Converts an operation's response to HTTP.
 pub(crate) fn answered(answer: AdminAnswer) -> HttpResponse {
     let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     response::page(status, answer.content_type, answer.body)
@@ -235,7 +238,7 @@ fn view_of(uri: &Uri) -> Option<(&'static str, Bytes)> {
     Some((name, question.to_string().into()))
 }
 
-/// Why this caller may not operate.
+/// Returns an error response if the request's source or content type does not permit admin operations.
 pub(crate) fn refusal(
     callers: AdminCallers,
     peer: SocketAddr,
@@ -254,7 +257,7 @@ pub(crate) fn refusal(
     })
 }
 
-/// The same of a caller that only looks, and sends no body.
+/// The same check without the content type, for requests that have no body.
 fn who_may_not(
     callers: AdminCallers,
     peer: SocketAddr,
@@ -293,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_is_here_and_speaks_json_may() {
+    fn operations_require_a_local_caller_and_a_json_body() {
         let json = (header::CONTENT_TYPE, "application/json; charset=utf-8");
         let passed_on = (header::FORWARDED, "for=10.0.0.9");
         let (here, there) = ("127.0.0.1:5", "10.0.0.1:5");
@@ -322,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_for_backups_alone() {
+    fn backup_token_permits_only_backup_operations() {
         let options = |token: Option<&str>| GatewayOptions {
             backup_token: token.map(|token| Token(token.to_owned())),
             ..GatewayOptions::default()
@@ -349,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn the_outbox_has_links() {
+    fn outbox_urls_map_to_view_operations() {
         let view = |uri: &'static str| {
             let (name, body) = view_of(&Uri::from_static(uri))?;
             Some((name, String::from_utf8(body.to_vec()).unwrap()))

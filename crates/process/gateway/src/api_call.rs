@@ -128,7 +128,7 @@ async fn stream(
         Ok(()) => call.admit(caller).await,
         Err(error) => Err(error),
     };
-    // The service paces the upload. Its acknowledgements must not be delayed.
+    // The service applies flow control to the upload. Its acknowledgements must not be delayed.
     call.metered_account = None;
     let mut body = Some(body);
     let response = match admitted {
@@ -191,7 +191,7 @@ struct Call<'a> {
     room: Room<'a>,
     started: Instant,
     audit: Option<Box<Pending>>,
-    /// Until then the call is counted as `unknown`.
+    /// Until it is admitted, the call is counted under the action `unknown`.
     is_admitted: bool,
     /// The account whose byte rate the response counts against.
     metered_account: Option<AccountId>,
@@ -211,7 +211,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Begins the audit record and verifies the signature.
+    /// Starts the audit record and verifies the signature.
     fn authenticate(
         &mut self,
         client: Client<'_>,

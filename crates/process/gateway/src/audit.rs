@@ -1,7 +1,7 @@
-//! Who changed what, and who was refused: a line for each call, in the form of CloudTrail's records.
+//! The audit log: one line in CloudTrail's record format for each change and each denied call.
 //!
-//! Source: the CloudTrail user guide, "CloudTrail record contents". Nothing of messages, records and items is written, and of a
-//! request only what names something.
+//! Source: the CloudTrail user guide, "CloudTrail record contents". The contents of messages, records and items are
+//! never logged. Of a request, only the members that identify resources are.
 
 mod parameters;
 mod record;
@@ -33,11 +33,11 @@ use tracing::{error, info};
 use crate::options::GatewayOptions;
 use record::{Call, End, OPERATED, shortened};
 
-/// Bytes that wait while the file cannot be written. When they are full, what is refused is not noted any more.
+/// Bytes that are buffered while the file cannot be written. Beyond this limit, denials are no longer recorded.
 const UNWRITTEN_BYTES_MAX: usize = 1024 * 1024;
-/// Refusals that are noted in a second: strangers must not fill the disk.
+/// The maximum number of denials recorded per second, so that unauthenticated clients cannot fill the disk.
 const REFUSALS_PER_SEC_MAX: u32 = 100;
-/// Events that wait for the stream that gets them.
+/// The maximum number of events queued for the audit stream.
 const EVENTS_MAX: usize = 4_096;
 /// The console's calls are audited unless their action has one of these prefixes.
 pub(crate) const READ_PREFIXES: [&str; 7] = [
@@ -48,15 +48,15 @@ const BACKUP_FETCH: &str = "backup/fetch";
 /// The node's own operations that change something or export all data.
 const OPERATIONS: &[&str] = &["auth/", "backup/", "cluster/", "console/"];
 
-/// The file, and what waits for it.
+/// The audit log's file and stream, and the lines that have yet to be written.
 pub(crate) struct Audit {
     /// Counts dropped events, once the node has joined its cluster.
     broker: OnceLock<Broker>,
     file: Option<PathBuf>,
-    /// To the stream that gets the same.
+    /// Sends the same records to the audit stream.
     events: Option<mpsc::Sender<Bytes>>,
     waiting: Mutex<Waiting>,
-    /// Held by who writes: a disk that takes its time keeps one thread busy, and no other call.
+    /// Held while writing, so that a slow disk blocks only one thread.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -78,7 +78,7 @@ struct Waiting {
     omitted: u64,
 }
 
-/// A call that is under way. If it is a change, it is written down even if its caller hangs up before the answer.
+/// A call in flight. A change is recorded even if its caller disconnects before the response.
 #[derive(Debug)]
 pub(crate) struct Pending {
     audit: Arc<Audit>,
@@ -88,7 +88,7 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    /// The caller, if its call may begin: changes are refused while those before them cannot be written down.
+    /// Admits the call and returns its caller. Changes are rejected while earlier records cannot be written.
     pub(crate) async fn admit(
         &mut self,
         caller: Result<Caller, AwsError>,
@@ -101,7 +101,7 @@ impl Pending {
         Ok(caller)
     }
 
-    /// Writes down what became of it, if it is a change or was refused. `error` is its code and message.
+    /// Records the call's outcome, if it is a change or was denied. `error` is the error's code and message.
     pub(crate) async fn end(mut self, error: Option<(&str, &str)>) {
         if self.note(error) {
             self.audit.flush().await;
@@ -136,7 +136,8 @@ impl Drop for Pending {
 }
 
 impl Audit {
-    /// None, if it has neither a file nor a stream; and what goes to the stream.
+    /// Returns the audit log, or `None` if neither a file nor a stream is configured, and the receiver of the stream's
+    /// records.
     pub(crate) fn new(options: &GatewayOptions) -> (Option<Self>, Option<mpsc::Receiver<Bytes>>) {
         let (file, stream) = (options.audit_file.clone(), &options.shared.audit_stream);
         let (events, receiver) = match stream {
@@ -174,8 +175,8 @@ impl Audit {
         }
     }
 
-    /// A call to a service begins. `claimed` is who it says it is by, and `signature` its signature, if that has been read. What is
-    /// done `by_hand` is a change, unless it only reads.
+    /// Starts the record of a service call. `claimed` is the caller that the request claims to be from, and `signature`
+    /// its signature, if parsed. With `is_manual`, as for the console, every call except a read counts as a change.
     pub(crate) fn begin(
         self: &Arc<Self>,
         route: &Route,
@@ -265,7 +266,7 @@ impl Audit {
         }
     }
 
-    /// Refuses changes while those before them cannot be written down.
+    /// Fails while earlier records cannot be written, so that changes are rejected.
     async fn check(self: &Arc<Self>) -> Result<(), AwsError> {
         let is_failing = self.lock().is_failing;
         if !is_failing || self.flush().await {
@@ -275,7 +276,7 @@ impl Audit {
         }
     }
 
-    /// Notes what became of a call, if it is a change or was refused. Says whether there is something to write.
+    /// Buffers a call's record, if it is a change or was denied. Returns whether there is something to write.
     fn note(&self, call: Call, end: &End<'_>) -> bool {
         let is_refused = end.is_refused();
         if !call.is_change && !is_refused {
@@ -307,7 +308,7 @@ impl Audit {
         if let Some(events) = &self.events
             && events.try_send(line.clone().into()).is_err()
         {
-            // The next line says how many are missing there.
+            // The next record reports how many were omitted from the stream.
             self.lock().omitted += 1;
             self.count_dropped("audit.stream");
         }
@@ -327,7 +328,8 @@ impl Audit {
         }
     }
 
-    /// Writes what waits, and says whether nothing waits any more. It is done even if the caller hangs up meanwhile.
+    /// Writes the buffered lines, and returns whether all were written. The write completes even if the caller
+    /// disconnects.
     async fn flush(self: &Arc<Self>) -> bool {
         let audit = Arc::clone(self);
         let written = tokio::spawn(async move { audit.write().await });
@@ -341,7 +343,7 @@ impl Audit {
         let _turn = self.turn.lock().await;
         let lines = std::mem::take(&mut self.lock().lines);
         if lines.is_empty() {
-            // Who had the turn before has written them.
+            // The previous holder of the lock has written them.
             return true;
         }
         let named = file.display().to_string();
@@ -371,7 +373,8 @@ impl Audit {
     }
 }
 
-/// Adds whole lines or nothing. The file is opened each time: whoever puts it aside when it is full need tell nobody.
+/// Appends complete lines or nothing. The file is reopened each time, so that it can be rotated without notifying the
+/// node.
 fn append(file: &Path, lines: &str) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options.append(true).create(true).mode(0o600).open(file)?;
@@ -392,7 +395,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_are_told_from_uses() {
+    fn control_plane_actions_are_audited_and_data_plane_actions_are_not() {
         for (service, changes, uses) in [
             (
                 &sqs::API,
@@ -431,7 +434,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn changes_wait_for_a_file_that_cannot_be_written() {
+    async fn changes_are_rejected_until_the_audit_file_is_writable() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("later").join("audit.jsonl");
         let options = GatewayOptions {

@@ -1,7 +1,7 @@
-//! Whether a caller is who it says it is.
+//! Authenticates callers by their SigV4 signatures.
 //!
-//! [`Gateway::claim`] looks at the head: who has no key of this cluster is refused before its body is read. [`Claim::prove`] checks
-//! the signature once the body is there.
+//! [`Gateway::claim`] checks the request head, and rejects an unknown access key before the body is read.
+//! [`Claim::prove`] verifies the signature once the body has arrived.
 
 use std::sync::Arc;
 
@@ -20,15 +20,15 @@ use crate::front::Gateway;
 pub(crate) enum Claim {
     /// Authentication is off.
     Taken,
-    /// It came before the cluster could say who may call. It gets a 503, unless its action is unknown.
+    /// The request arrived before the cluster's auth mode was known. It gets a 503, unless its action is unknown.
     Early,
     /// It names a key of this cluster.
     Named(Box<Named>),
-    /// It would be refused, if it had to prove who it is.
+    /// The request would be rejected if authentication were enforced.
     Reported(AwsError),
 }
 
-/// A key that a request names, and the signature that must be by it.
+/// The principal of a request's access key, and the signature to verify with that key.
 #[derive(Debug)]
 pub(crate) struct Named {
     signature: Signature,
@@ -39,10 +39,10 @@ pub(crate) struct Named {
 }
 
 impl Gateway {
-    /// What the head of a request says of its caller.
+    /// Identifies the caller from the request head.
     ///
     /// # Errors
-    /// AWS's refusal, where callers must prove who they are.
+    /// Returns AWS's authentication error, if authentication is enforced.
     pub(crate) async fn claim(&self, head: &Parts) -> Result<Claim, AwsError> {
         let settled = self
             .identity()
@@ -90,8 +90,8 @@ impl Gateway {
         })))
     }
 
-    /// The names by which a client may have called this server: the one that came with the request, and the public one, which a
-    /// proxy may have replaced.
+    /// The host names that a client may have signed: the one in the request, and the public one, which a proxy may have
+    /// replaced.
     pub(crate) fn names<'h>(&'h self, head: &'h Parts) -> impl Iterator<Item = &'h [u8]> {
         let host = head.headers.get(header::HOST).map(HeaderValue::as_bytes);
         let authority = || head.uri.authority().map(|name| name.as_str().as_bytes());
@@ -130,7 +130,7 @@ pub(crate) async fn find_principal(
 }
 
 impl Claim {
-    /// The signature, as it was read.
+    /// The parsed signature.
     pub(crate) fn signature(&self) -> Option<&Signature> {
         match self {
             Self::Named(named) => Some(&named.signature),
@@ -138,7 +138,7 @@ impl Claim {
         }
     }
 
-    /// Whether what is wrong with it is only noted.
+    /// Whether an authentication failure is only reported instead of rejected.
     pub(crate) fn is_reported(&self) -> bool {
         match self {
             Self::Named(named) => named.is_reported,
@@ -147,10 +147,11 @@ impl Claim {
         }
     }
 
-    /// Whose request it is, if it names a key and is signed by it. `body` is None for a stream whose hash need not be signed.
+    /// Verifies the signature and returns the principal, if the request names an access key. `body` is `None` for a
+    /// stream whose hash need not be signed.
     ///
     /// # Errors
-    /// It is not, or was signed for another service.
+    /// The signature is invalid, or is for another service.
     pub(crate) fn prove(
         self,
         gateway: &Gateway,

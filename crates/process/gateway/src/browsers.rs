@@ -1,17 +1,18 @@
-//! What pages in browsers may do.
+//! Protects against cross-site requests and DNS rebinding, and implements CORS.
 //!
-//! A browser sends what any site's page wants to any address, the machine's own too: a form or a picture is enough to send a
-//! message or to purge a queue. And a site whose name is made to point here (rebinding) may read the answer as well. So a
-//! request that a browser makes is answered only if it shows that the page is none of a stranger's:
+//! Any web page can make a browser send requests to any address, including the loopback: a form or an image is enough
+//! to send a message or purge a queue. With DNS rebinding, the page can also read the response. So a browser's request
+//! is served only if it comes from a trusted page:
 //!
-//! - its `Origin` is one that the operator named, or on this machine, or the address that is called itself;
-//! - or the browser says `Sec-Fetch-Site: same-origin`, or `none` where a person typed the address;
-//! - and in any case the address that is called is not a name that somebody else may own. Browsers say nothing in
-//!   `Sec-Fetch-Site` to such a name without TLS, and the page of its owner has the same `Origin` as we.
+//! - its `Origin` is configured, is on this machine, or equals the requested host;
+//! - or it has `Sec-Fetch-Site: same-origin`, or `none` for an address that a person typed;
+//! - and in either case, the requested host is not a name that a third party could own. Without TLS, browsers send no
+//!   `Sec-Fetch-Site` to such a name, and its owner's page has the same `Origin` as the node.
 //!
-//! No page can keep its browser from sending `Origin` with a POST or `Accept-Language` with a GET, though it may choose the
-//! language, and no page can set a header that begins with `Sec-`. Programs send none of them, but Node.js, which sends
-//! `Accept-Language: *` and `Sec-Fetch-Mode` without `Sec-Fetch-Site`: they call by whatever name they like.
+//! A page cannot stop its browser from sending `Origin` with a POST or `Accept-Language` with a GET, although it can
+//! choose the language, and it cannot set headers that start with `Sec-`. Other clients send none of these, except
+//! Node.js, which sends `Accept-Language: *` and `Sec-Fetch-Mode` without `Sec-Fetch-Site`. Such clients may use any
+//! host name.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -31,14 +32,14 @@ const ASKS_PRIVATE_NETWORK: HeaderName =
 const ALLOW_PRIVATE_NETWORK: HeaderName =
     HeaderName::from_static("access-control-allow-private-network");
 
-/// Headers of answers that SDKs read besides those that browsers show to any page.
+/// The response headers that SDKs read, beyond those that browsers expose by default.
 const SHOWN: &str = "content-range, date, etag, smithy-protocol, x-amz-crc32, x-amz-request-id, x-amzn-query-error, x-amzn-requestid, x-amzn-trace-id";
 
-/// A site whose pages may call: `https://app.example.com`, or `*` for all.
+/// An allowed CORS origin: `https://app.example.com`, or `*` for all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin(String);
 
-/// A text is no origin.
+/// The error for a string that is not a valid origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid origin: expected a scheme, a host and an optional port, such as https://app.example.com"
@@ -48,7 +49,7 @@ pub struct NotAnOrigin;
 impl FromStr for Origin {
     type Err = NotAnOrigin;
 
-    /// As browsers write it: in small letters, without a slash at the end or the scheme's own port.
+    /// Normalizes as browsers do: lower case, no trailing slash and no default port.
     fn from_str(text: &str) -> Result<Self, NotAnOrigin> {
         let text = text.trim().to_ascii_lowercase();
         if text == "*" {
@@ -70,16 +71,16 @@ impl FromStr for Origin {
     }
 }
 
-/// Which pages may call, and by which names.
+/// The origins and host names that browsers may use.
 #[derive(Debug)]
 pub(crate) struct Browsers {
     origins: Vec<Origin>,
-    /// Hosts that are ours because the operator says so.
+    /// The host names that the configuration marks as trusted.
     hosts: Vec<String>,
 }
 
 impl Browsers {
-    /// `public_url` is an address of ours.
+    /// Trusts the given origins, and the host of `public_url`.
     pub(crate) fn new(origins: &[Origin], public_url: Option<&str>) -> Self {
         let known = origins.iter().map(|origin| &*origin.0).chain(public_url);
         let hosts = known.filter_map(|url| Some(url.split_once("://")?.1));
@@ -94,7 +95,7 @@ impl Browsers {
         is_local(host) || self.hosts.iter().any(|known| known == host)
     }
 
-    /// The page's origin, if the operator named it.
+    /// The request's origin, if it is one of the configured origins.
     pub(crate) fn named(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         if self.origins.is_empty() {
             return None;
@@ -104,7 +105,8 @@ impl Browsers {
         self.origins.iter().any(is_it).then(|| origin.clone())
     }
 
-    /// Why this may be the doing of a page that may not call; nothing if a program asks.
+    /// The reason to reject a request that may come from an untrusted page. `None` if it is allowed, as for non-browser
+    /// clients.
     pub(crate) fn refusal(&self, head: &Parts, is_tls: bool) -> Option<String> {
         let headers = &head.headers;
         if !is_browser(head) || self.named(headers).is_some() {
@@ -124,7 +126,7 @@ impl Browsers {
         let authority = head.uri.authority().map(|authority| authority.to_string());
         let address = text(header::HOST).or(authority).unwrap_or_default();
         let host = host_of(&address);
-        // Over TLS the certificate has shown whose the name is, here or at a proxy before us.
+        // Over TLS, the certificate has proved who owns the host name, here or at a reverse proxy.
         let was_tls =
             is_tls || (!site.is_empty() && text(FORWARDED_PROTO).as_deref() == Some("https"));
         if !was_tls && !self.is_trusted_host(&host) {
@@ -146,7 +148,7 @@ impl Browsers {
                 )
             });
         }
-        // A link that somebody followed, or a picture that a page shows. Neither can have a signature in its head.
+        // A followed link or an embedded image. Neither can have a signature in its headers.
         let action = action(head);
         let is_visit = action.is_none() && text(FETCH_MODE).is_none_or(|mode| mode == "navigate");
         let reads = |action: &str| action.starts_with("List") || action.starts_with("Get");
@@ -158,7 +160,7 @@ impl Browsers {
         })
     }
 
-    /// What a browser is told that asks whether a page may call.
+    /// The response to a CORS preflight request.
     pub(crate) fn preflight(&self, head: &Parts) -> Option<HttpResponse> {
         if head.method != Method::OPTIONS {
             return None;
@@ -183,7 +185,7 @@ impl Browsers {
         ] {
             headers.insert(name, HeaderValue::from_static(value));
         }
-        // SDKs add headers of their own with each version.
+        // Allow all requested headers, because SDKs add new ones with each version.
         if let Some(wanted) = head.headers.get(header::ACCESS_CONTROL_REQUEST_HEADERS) {
             headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, wanted.clone());
         }
@@ -204,7 +206,7 @@ pub(crate) fn is_browser(head: &Parts) -> bool {
             && !headers.contains_key(FETCH_MODE))
 }
 
-/// Whether a form was sent by a page of ours, and by no other site's: the browser says so, or names the address that it calls.
+/// Whether a form was submitted by one of this node's pages, according to `Sec-Fetch-Site` and `Origin`.
 pub(crate) fn is_own_page(head: &Parts, public_url: Option<&str>) -> bool {
     let text = |name: HeaderName| head.headers.get(name)?.to_str().ok();
     if let Some(site) = text(FETCH_SITE) {
@@ -220,13 +222,13 @@ pub(crate) fn is_own_page(head: &Parts, public_url: Option<&str>) -> bool {
     called.is_some_and(is_it) || public.is_some_and(is_it)
 }
 
-/// Whether a proxy before us says that its client came by TLS.
+/// Whether a reverse proxy reports that its client used TLS.
 pub(crate) fn came_by_tls(head: &Parts) -> bool {
     let scheme = head.headers.get(FORWARDED_PROTO);
     scheme.is_some_and(|scheme| scheme.as_bytes().eq_ignore_ascii_case(b"https"))
 }
 
-/// Shows an answer to the page of a named origin.
+/// Adds the CORS headers that let a page of `origin` read the response.
 pub(crate) fn show(answer: &mut HttpResponse, origin: HeaderValue) {
     let headers = answer.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -242,13 +244,13 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.ends_with(".localhost") || host.parse().is_ok_and(is_address)
 }
 
-/// The action in the address.
+/// The `Action` parameter of the URL.
 fn action(head: &Parts) -> Option<String> {
     let form = Form::parse(head.uri.query()?.as_bytes(), b"").ok()?;
     form.opt_text("Action")
 }
 
-/// Whether it is one of the links that subscribers are sent, to be followed from a mailbox. Nobody can guess them.
+/// Whether the request is one of the unguessable links that SNS sends to subscribers, for example by email.
 fn is_link(head: &Parts) -> bool {
     let links = ["ConfirmSubscription", "Unsubscribe"];
     head.method == Method::GET && action(head).is_some_and(|action| links.contains(&&*action))
@@ -262,7 +264,7 @@ mod tests {
 
     use super::*;
 
-    /// Whether a request is answered: method, address, headers.
+    /// Whether a request with this method, URL and headers is allowed.
     fn answered(method: &str, address: &str, headers: &[(&str, &str)]) -> bool {
         let own: Vec<Origin> = vec!["https://App.example.com:443/".parse().unwrap()];
         let browsers = Browsers::new(&own, Some("https://queues.example.com"));
@@ -284,7 +286,7 @@ mod tests {
     const PERSON: (&str, &str) = ("accept-language", "de,en;q=0.7");
 
     #[test]
-    fn programs_call_by_any_name() {
+    fn non_browser_clients_may_use_any_host_name() {
         for host in [
             "levada:4566",
             "127.0.0.1:4566",
@@ -296,7 +298,7 @@ mod tests {
             for scheme in ["http", "https"] {
                 let address = format!("{scheme}://{host}/?Action=SendMessage");
                 assert!(answered("POST", &address, &[]), "{address}");
-                // Swift's and Node.js's.
+                // The headers that the Swift and Node.js clients send.
                 assert!(answered("POST", &address, &[PERSON]), "{address}");
                 let node = [("accept-language", "*"), ("sec-fetch-mode", "cors")];
                 assert!(answered("GET", &address, &node), "{address}");
@@ -305,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_a_foreign_site_does_nothing() {
+    fn cross_site_requests_are_rejected() {
         let page = ("origin", "https://evil.example");
         for host in ["127.0.0.1:4566", "localhost:4566", "levada:4566"] {
             let address = format!("http://{host}/");
@@ -317,7 +319,10 @@ mod tests {
             assert!(!answered("GET", &picture, &[PERSON]));
             assert!(!answered("GET", &picture, &[("accept-language", "*")]));
             let signed = ("authorization", "AWS4-HMAC-SHA256");
-            assert!(answered("GET", &picture, &[PERSON, signed]), "a program");
+            assert!(
+                answered("GET", &picture, &[PERSON, signed]),
+                "a non-browser client"
+            );
             let status = format!("http://{host}/_levada/status");
             let fetch = ("sec-fetch-mode", "cors");
             assert!(!answered("GET", &status, &[PERSON, CROSS, fetch]));
@@ -325,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_made_to_point_here_does_nothing() {
+    fn dns_rebinding_requests_are_rejected() {
         let own = ("origin", "http://evil.example:4566");
         let address = "http://evil.example:4566/";
         assert!(!answered("POST", address, &[own, PERSON]));
@@ -348,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn people_and_their_own_pages_are_answered() {
+    fn direct_navigation_and_trusted_pages_are_allowed() {
         let none = ("sec-fetch-site", "none");
         let list = "http://localhost:4566/?Action=ListQueues";
         assert!(answered("GET", list, &[PERSON, none]));
@@ -380,7 +385,7 @@ mod tests {
             &[development, SAME]
         ));
         assert!(answered("POST", "http://127.0.0.1:4566/", &[development]));
-        // Links in mails, and what the operator named.
+        // Links in emails, and configured origins.
         let link = "http://queues.corp.example/?Action=ConfirmSubscription&Token=t";
         assert!(answered("GET", link, &[PERSON]));
         assert!(answered("GET", link, &[PERSON, CROSS]));
@@ -397,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_is_taken_from_a_page_of_ours_alone() {
+    fn forms_are_accepted_only_from_the_same_origin() {
         let is_taken = |headers: &[(&str, &str)]| {
             let mut request = Request::builder()
                 .uri("/console")
@@ -419,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_not_sent_to_strangers() {
+    fn links_use_the_request_host_only_if_it_is_trusted() {
         let local = IpAddr::from([203, 0, 113, 7]);
         for ours in [
             "localhost:4566",
@@ -446,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn an_origin_is_read_as_people_write_it() {
+    fn origin_is_normalized_when_parsed() {
         for (text, expected) in [
             ("HTTP://Localhost:80/", "http://localhost"),
             ("https://a.example:8443", "https://a.example:8443"),

@@ -1,8 +1,8 @@
-//! What is known of one open connection, and the sweep that cuts off those that overstay.
+//! The state of open connections, and the periodic sweep that closes those that have timed out.
 //!
-//! No timer is set for a request: a connection notes in atomics, to the second, since when it has been
-//! in which phase, and one task looks at all of them once a second. The I/O below hyper and the front
-//! above it both report here.
+//! Requests have no timers. Instead, each connection records its phase and the second when it started in atomics, and
+//! one task checks all connections once a second. Both the I/O layer below hyper and the request handler update this
+//! state.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -20,7 +20,7 @@ use crate::places::payer;
 use levada_host::quotas::ConnectionPermit;
 use levada_host::web::memory::{Memory, Room, memory};
 
-/// `stalled_since` of a connection whose peer takes what is written.
+/// The `stalled_since` of a connection whose writes are not blocked.
 const NOT_STALLED: u32 = u32::MAX;
 /// The idle timeout of an HTTP/2 connection over its account's quota. An immediate GOAWAY would make some clients lose the error.
 const OVER_QUOTA_IDLE_SECS_MAX: u32 = 1;
@@ -31,14 +31,14 @@ pub(crate) struct Connection {
     clock: Arc<Clock>,
     /// A head is being read: its first byte has arrived, its last has not.
     in_head: AtomicBool,
-    /// Since when the phase lasts.
+    /// When the current phase started.
     since: AtomicU32,
-    /// Requests that the front has and has not answered.
+    /// The number of requests in flight.
     requests: AtomicU32,
-    /// HTTP/2 frames arrive at any time, so that bytes say nothing about heads.
+    /// HTTP/2 frames arrive at any time, so incoming bytes do not indicate the start of a request head.
     is_h2: AtomicBool,
     stalled_since: AtomicU32,
-    /// Nothing has come yet.
+    /// No byte has arrived yet.
     is_silent: AtomicBool,
     bodies: Memory,
     answers: Memory,
@@ -50,14 +50,14 @@ pub(crate) struct Connection {
     terms: Terms,
 }
 
-/// How a client came.
+/// The fixed properties of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Terms {
-    /// By TLS.
+    /// Whether it uses TLS.
     pub(crate) is_tls: bool,
-    /// Beyond the bounds: it is told about the node's health and nothing else.
+    /// Whether it exceeds the connection limits, and so may only make health checks.
     pub(crate) is_for_health: bool,
-    /// The address of ours that it came to.
+    /// The local address that the client connected to.
     pub(crate) local: Option<SocketAddr>,
 }
 
@@ -92,17 +92,17 @@ impl Connection {
         }
     }
 
-    /// How the client came.
+    /// The connection's fixed properties.
     pub(crate) const fn terms(&self) -> Terms {
         self.terms
     }
 
-    /// Room for a body, within that of all of the process.
+    /// The memory budget for a request body, which also counts against that of the process.
     pub(crate) const fn body_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
         Room::new(&self.bodies, process, CONNECTION_BODIES_BYTES_MAX, is_h2)
     }
 
-    /// Room for an answer, within that of all of the process.
+    /// The memory budget for a response, which also counts against that of the process.
     pub(crate) const fn answer_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
         Room::new(&self.answers, process, CONNECTION_ANSWERS_BYTES_MAX, is_h2)
     }
@@ -116,7 +116,7 @@ impl Connection {
         self.is_over_quota.load(Ordering::Relaxed)
     }
 
-    /// Bytes have arrived.
+    /// Records that bytes have arrived.
     pub(crate) fn bytes_read(&self) {
         if self.requests.load(Ordering::Relaxed) == 0 && !self.in_head.load(Ordering::Relaxed) {
             self.since.store(self.clock.now(), Ordering::Relaxed);
@@ -125,7 +125,7 @@ impl Connection {
         }
     }
 
-    /// The peer does not take what is written.
+    /// Records that a write is blocked because the peer is not reading.
     pub(crate) fn write_stalled(&self) {
         if self.stalled_since.load(Ordering::Relaxed) == NOT_STALLED {
             self.stalled_since
@@ -133,14 +133,14 @@ impl Connection {
         }
     }
 
-    /// The peer took something.
+    /// Records that a write made progress.
     pub(crate) fn bytes_written(&self) {
         if self.stalled_since.load(Ordering::Relaxed) != NOT_STALLED {
             self.stalled_since.store(NOT_STALLED, Ordering::Relaxed);
         }
     }
 
-    /// A head is complete: a request begins. It ends when the guard is dropped.
+    /// Records that a request head is complete. The request ends when the guard is dropped.
     pub(crate) fn begin_request(self: &Arc<Self>, is_h2: bool) -> RequestGuard {
         if is_h2 && !self.is_h2.load(Ordering::Relaxed) {
             self.is_h2.store(true, Ordering::Relaxed);
@@ -150,7 +150,7 @@ impl Connection {
         RequestGuard(Arc::clone(self))
     }
 
-    /// Whether it has been in a phase for longer than the phase may last.
+    /// Whether the timeout of the current phase has expired.
     fn is_overdue(&self, now: u32) -> bool {
         let stalled_since = self.stalled_since.load(Ordering::Relaxed);
         if stalled_since != NOT_STALLED && now.saturating_sub(stalled_since) > WRITE_STALL_SECS_MAX
@@ -174,7 +174,7 @@ impl Connection {
     }
 }
 
-/// One request under way on a connection.
+/// A request in flight on a connection.
 #[derive(Debug)]
 pub(crate) struct RequestGuard(Arc<Connection>);
 
@@ -202,7 +202,7 @@ pub(crate) struct Connections {
 #[derive(Default)]
 struct Table {
     open: HashMap<u64, Entry>,
-    /// How many of them each address has.
+    /// The number of connections per client address.
     by_address: HashMap<IpAddr, usize>,
 }
 
@@ -220,14 +220,14 @@ impl Connections {
         }
     }
 
-    /// Whether one more from there is within the bounds.
+    /// Whether another connection from this address is within the limits.
     pub(crate) fn has_room(&self, from: IpAddr, total_max: usize) -> bool {
         let table = self.lock();
         let own = table.by_address.get(&payer(from)).copied().unwrap_or(0);
         table.open.len() < total_max && own < connections_per_address(total_max)
     }
 
-    /// A new connection. It is in the table until [`Self::leave`].
+    /// Registers a new connection. It stays in the table until [`Self::leave`].
     pub(crate) fn enter(&self, from: IpAddr, terms: Terms) -> (Key, Arc<Connection>) {
         let key = self.next.fetch_add(1, Ordering::Relaxed);
         let connection = Arc::new(Connection::new(Arc::clone(&self.clock), terms));
@@ -244,21 +244,21 @@ impl Connections {
         (Key(key), connection)
     }
 
-    /// Notes the task that runs the connection, if that has not ended already.
+    /// Stores the handle of the connection's task, unless the connection has already ended.
     pub(crate) fn set_task(&self, key: Key, task: AbortHandle) {
         if let Some(entry) = self.lock().open.get_mut(&key.0) {
             entry.task = Some(task);
         }
     }
 
-    /// Notes how to wake the connection's task when it should begin to drain.
+    /// Stores the waker that notifies the connection's task when draining starts.
     pub(crate) fn set_waker(&self, key: Key, waker: &Waker) {
         if let Some(entry) = self.lock().open.get_mut(&key.0) {
             entry.waker = Some(waker.clone());
         }
     }
 
-    /// A connection has ended.
+    /// Removes a connection that has ended.
     pub(crate) fn leave(&self, key: Key) {
         let mut table = self.lock();
         let Some(entry) = table.open.remove(&key.0) else {
@@ -270,12 +270,12 @@ impl Connections {
                 table.by_address.remove(&entry.address);
             }
         }
-        // What it holds ends outside of the lock.
+        // Drop the entry outside the lock.
         drop(table);
         drop(entry);
     }
 
-    /// How many are open.
+    /// The number of open connections.
     pub(crate) fn len(&self) -> usize {
         self.lock().open.len()
     }
@@ -289,7 +289,7 @@ impl Connections {
         }
     }
 
-    /// Ends all that are still open.
+    /// Aborts all open connections.
     pub(crate) fn abort_all(&self) {
         for entry in self.lock().open.values() {
             if let Some(task) = &entry.task {
@@ -298,7 +298,7 @@ impl Connections {
         }
     }
 
-    /// Moves the clock on and cuts off the overdue; says how many.
+    /// Advances the clock and aborts the connections that have timed out. Returns their number.
     pub(crate) fn sweep(&self) -> usize {
         let now = self.clock.0.fetch_add(1, Ordering::Relaxed) + 1;
         let overdue: Vec<AbortHandle> = self
@@ -313,7 +313,7 @@ impl Connections {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Table> {
-        // Nothing below panics half way through a change of the table.
+        // No code panics while the table is partly updated.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_that_dribbles_is_overdue_before_an_idle_connection() {
+    fn slow_request_head_times_out_before_an_idle_connection() {
         let slow = connection();
         slow.bytes_read();
         slow.clock.0.store(HEAD_READ_SECS_MAX, Ordering::Relaxed);
@@ -338,7 +338,7 @@ mod tests {
         assert!(!slow.is_overdue(HEAD_READ_SECS_MAX));
         assert!(
             slow.is_overdue(HEAD_READ_SECS_MAX + 1),
-            "later bytes do not start the time anew"
+            "later bytes do not restart the timeout"
         );
         let idle = connection();
         idle.bytes_read();
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_its_share_of_connections_and_not_all() {
+    fn one_address_cannot_use_all_connections() {
         let connections = Connections::new();
         let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let mut open = Vec::new();
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_under_way_is_never_overdue_but_a_reader_that_stalls_is() {
+    fn request_in_flight_times_out_only_if_the_client_stops_reading() {
         let connection = connection();
         connection.bytes_read();
         let guard = connection.begin_request(false);
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_of_http2_are_not_heads() {
+    fn http2_frames_do_not_start_the_head_timeout() {
         let connection = connection();
         drop(connection.begin_request(true));
         connection.bytes_read();

@@ -130,7 +130,7 @@ async fn dispatch(
     }
 }
 
-/// Carries out an operation.
+/// Executes an admin operation.
 async fn operate(
     gateway: &Gateway,
     source: admin_access::Source,

@@ -80,7 +80,7 @@ impl Gateway {
         let _ = self.host.set(host);
     }
 
-    /// Lets whoever sends this token operate the node. Only the first call has an effect.
+    /// Permits admin operations for callers that send this token. Only the first call has an effect.
     pub fn trust_operators_with(&self, token: String) {
         let _ = self.operator_token.set(token);
     }

@@ -1,5 +1,5 @@
-//! The ports, one of plain text and one of TLS: accept connections, bound their number together, run hyper on each, and drain
-//! them at the end. Beyond the bounds a few are served all the same, so that the node can say that it lives.
+//! The plaintext and TLS listeners: accept connections under a shared limit, run hyper on each, and drain them at
+//! shutdown. A few connections beyond the limit are accepted, so that health checks still succeed.
 
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
@@ -35,7 +35,7 @@ use crate::streams::Streams;
 use crate::tls::Tls;
 use crate::watched_io::WatchedIo;
 
-/// How often a draining listener looks whether its connections have ended.
+/// How often a draining listener checks whether its connections have ended.
 const DRAIN_POLL: Duration = Duration::from_millis(2);
 
 /// The open ports.
@@ -53,7 +53,7 @@ struct Port {
     connections: Connections,
     draining: AtomicBool,
     handshakes: Arc<Places>,
-    /// For connections beyond the bounds.
+    /// The slots for health-check connections beyond the limits.
     for_health: Arc<Places>,
     http: auto::Builder<Streams>,
 }
@@ -78,7 +78,7 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(ACCEPT_BACKLOG)
 }
 
-/// Opens the port of plain text and begins to answer.
+/// Opens the plaintext port and starts serving.
 pub fn listen(address: SocketAddr, gateway: Arc<Gateway>) -> io::Result<Listening> {
     Listening::start(bind(address)?, gateway)
 }
@@ -97,8 +97,8 @@ pub async fn serve_stream<S: AsyncRead + AsyncWrite + Unpin + 'static>(
 
 fn http_builder() -> auto::Builder<Streams> {
     let mut http = auto::Builder::new(Streams);
-    // The sweep keeps the times of heads and idle connections. hyper's own timer for heads would run
-    // on idle connections too.
+    // The sweep enforces the timeouts of request heads and idle connections. hyper's own header timeout would also
+    // apply to idle connections.
     http.http1()
         .max_buf_size(HEAD_BYTES_MAX)
         .header_read_timeout(None)
@@ -127,7 +127,7 @@ impl Listening {
         })
     }
 
-    /// Opens a port of TLS beside it; says where. Both share the bounds, and end together.
+    /// Opens an additional TLS port and returns its address. Both ports share the limits, and stop together.
     pub fn listen_tls(&mut self, address: SocketAddr, tls: Arc<Tls>) -> io::Result<SocketAddr> {
         let listener = bind(address)?;
         let local_address = listener.local_addr()?;
@@ -136,13 +136,13 @@ impl Listening {
         Ok(local_address)
     }
 
-    /// The address of the port of plain text; its port was chosen by the system if 0 was asked for.
+    /// The address of the plaintext port. If port 0 was requested, it has the port that the system chose.
     pub const fn local_address(&self) -> SocketAddr {
         self.local_address
     }
 
-    /// Accepts no more, ends parked polls with an empty answer, and lets requests under way finish, for
-    /// at most `drain_max`. What is still open then is cut off.
+    /// Stops accepting connections, ends long polls with an empty response, and waits up to `drain_max` for requests in
+    /// flight. Then aborts the remaining connections.
     #[boxed]
     pub async fn stop(self, drain_max: Duration) {
         self.accepting.iter().for_each(JoinHandle::abort);
@@ -174,7 +174,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>, tls: Option<Arc<Tls>>) {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
             Ok((stream, peer)) => port.admit(stream, peer, tls.as_ref()),
-            // The peer gave up while it waited; the next one need not suffer.
+            // The peer disconnected while it was queued, so accept the next one without a delay.
             Err(e)
                 if matches!(
                     e.kind(),
@@ -275,7 +275,7 @@ impl Port {
     }
 }
 
-/// Serves a connection beyond the bounds, until its time is over or somebody else gets its place.
+/// Serves a connection beyond the limits until it times out or another connection takes its slot.
 async fn briefly(mut place: Place, served: impl Future<Output = ()>) {
     tokio::select! {
         () = served => {}
@@ -284,14 +284,14 @@ async fn briefly(mut place: Place, served: impl Future<Output = ()>) {
     }
 }
 
-/// Takes the connection out of the table, however its task ends.
+/// Removes the connection from the table, however its task ends.
 struct Leave {
     port: Arc<Port>,
     key: Key,
 }
 
 impl Leave {
-    /// The handshake, within its time, unless the listener drains or somebody else gets its place before it ends.
+    /// Performs the TLS handshake. Fails if it times out, the listener drains, or another connection takes its slot.
     async fn shake_hands(
         &self,
         tls: &Tls,
@@ -331,7 +331,8 @@ impl Leave {
     ) {
         let gateway = Arc::clone(&self.port.gateway);
         let io = WatchedIo::new(stream, Arc::clone(&connection));
-        // Counted by this connection alone: the gateway's own count would go from core to core with each request.
+        // A reference count per connection: cloning the gateway's own `Arc` for each request would contend across
+        // cores.
         let shared = Arc::new((gateway, connection));
         let service = service_fn(move |request| {
             let shared = Arc::clone(&shared);
@@ -353,7 +354,8 @@ impl Leave {
         }
     }
 
-    /// Whether the listener drains, said once. Asking a flag at each poll costs less than a channel that every connection waits on.
+    /// Returns true once, when the listener starts to drain. Checking a flag on each poll is cheaper than a channel
+    /// that every connection waits on.
     fn begins_to_drain(
         &self,
         cx: &Context<'_>,

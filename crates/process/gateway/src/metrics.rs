@@ -1,6 +1,6 @@
 //! Requests by action and result, with latency histograms. Atomics only: counting never waits.
 //!
-//! The front counts; the server reads for its metrics page.
+//! The gateway updates the counters, and the server reads them for `/metrics`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use levada_wire::Api;
 
-/// Upper bounds of the histograms' buckets, in microseconds; a last bucket has none. The long ones are
-/// for long polls.
+/// Upper bounds of the histograms' buckets, in microseconds. A final bucket is unbounded. The large bounds are for long
+/// polls.
 pub const LATENCY_BOUNDS_MICROS: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 5_000_000, 10_000_000, 30_000_000,
@@ -19,13 +19,13 @@ const BUCKETS: usize = LATENCY_BOUNDS_MICROS.len() + 1;
 /// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// As asked.
+    /// The request succeeded.
     Ok,
-    /// Refused, by the caller's fault.
+    /// The request was rejected with a client error.
     Refused,
-    /// A bound was reached; the caller should slow down.
+    /// A limit was reached, and the caller should slow down.
     Throttled,
-    /// Failed, by a fault of ours.
+    /// The request failed with a server error.
     Failed,
 }
 
@@ -51,20 +51,20 @@ struct PerAction {
     micros_sum: AtomicU64,
 }
 
-/// One action's figures, read out.
+/// A snapshot of one action's metrics.
 #[derive(Clone, Debug, Default)]
 pub struct ActionFigures {
-    /// The action's name; `unknown` for what was none.
+    /// The action's name, or `unknown` for unrecognized requests.
     pub action: &'static str,
     /// Requests by outcome, in the order of [`Outcome::ALL`].
     pub outcomes: [u64; Outcome::ALL.len()],
-    /// Requests by latency, not cumulated, in the order of [`LATENCY_BOUNDS_MICROS`] and one more.
+    /// The non-cumulative count of each bucket of [`LATENCY_BOUNDS_MICROS`], followed by the unbounded bucket.
     pub buckets: [u64; BUCKETS],
     /// The sum of the latencies, in microseconds.
     pub micros_sum: u64,
 }
 
-/// All counters of the front.
+/// All counters of the gateway.
 #[derive(Debug, Default)]
 pub struct RequestMetrics {
     services: Vec<(&'static Api, Vec<PerAction>)>,
@@ -105,27 +105,27 @@ impl RequestMetrics {
         of.micros_sum.fetch_add(micros, Ordering::Relaxed);
     }
 
-    /// A connection was opened.
+    /// Counts an opened connection.
     pub(crate) fn connection_opened(&self) {
         self.connections.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A connection ended.
+    /// Counts a closed connection.
     pub(crate) fn connection_closed(&self) {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// A connection was one too many.
+    /// Counts a connection that exceeded the limits.
     pub(crate) fn connection_refused(&self) {
         self.connections_refused.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A connection was cut off because it overstayed one of its times.
+    /// Counts a connection that timed out.
     pub(crate) fn connection_overdue(&self) {
         self.connections_overdue.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A TLS handshake failed, or took too long.
+    /// Counts a TLS handshake that failed or timed out.
     pub(crate) fn handshake_failed(&self) {
         self.handshakes_failed.fetch_add(1, Ordering::Relaxed);
     }
@@ -135,12 +135,12 @@ impl RequestMetrics {
         self.handshakes_failed.load(Ordering::Relaxed)
     }
 
-    /// Somebody was refused who has not proved who he is.
+    /// Counts a call that failed authentication.
     pub(crate) fn count_unproved(&self) {
         self.unproved.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Calls since the start whose caller was refused for lack of a good key or signature.
+    /// The number of calls rejected for an invalid access key or signature since the start.
     pub fn unproved(&self) -> u64 {
         self.unproved.load(Ordering::Relaxed)
     }
@@ -150,12 +150,12 @@ impl RequestMetrics {
         self.connections.load(Ordering::Relaxed)
     }
 
-    /// Connections that were refused since the start, because there were too many.
+    /// The number of connections rejected by the connection limits since the start.
     pub fn connections_refused(&self) -> u64 {
         self.connections_refused.load(Ordering::Relaxed)
     }
 
-    /// Connections that were cut off since the start, because they were too slow or idle.
+    /// The number of slow or idle connections that have timed out since the start.
     pub fn connections_overdue(&self) -> u64 {
         self.connections_overdue.load(Ordering::Relaxed)
     }

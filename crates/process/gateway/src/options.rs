@@ -1,4 +1,4 @@
-//! The settings of the front.
+//! The gateway's settings.
 
 use std::path::PathBuf;
 
@@ -7,31 +7,31 @@ use levada_identity::ModeSetting;
 
 use crate::browsers::Origin;
 
-/// Settings of the front.
+/// The gateway's settings.
 #[derive(Clone, Debug, Default)]
 pub struct GatewayOptions {
     /// The settings that services read too.
     pub shared: Options,
-    /// Sites whose pages may call.
+    /// The origins from which browsers may send requests.
     pub cors_origins: Vec<Origin>,
-    /// Whether callers must prove who they are, unless the cluster has a mode of its own.
+    /// The auth mode, unless the cluster has stored its own.
     pub auth: ModeSetting,
-    /// Who may operate the cluster.
+    /// The addresses from which admin operations are allowed.
     pub admin_callers: AdminCallers,
-    /// What lets callers from elsewhere make backups.
+    /// The token that permits backups from other machines.
     pub backup_token: Option<Token>,
-    /// What lets callers from elsewhere read metrics, where callers must prove who they are.
+    /// The token that permits reading metrics from other machines while authentication is enforced.
     pub metrics_token: Option<Token>,
-    /// Where it is written who changed what.
+    /// The path of the audit log.
     pub audit_file: Option<PathBuf>,
 }
 
-/// Who may operate.
+/// The addresses from which admin operations are allowed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AdminCallers {
     /// Callers on this machine.
     #[default]
     Loopback,
-    /// Whoever reaches the port.
+    /// Any caller that can reach the port.
     All,
 }

@@ -1,4 +1,4 @@
-//! What is answered by a request's head alone: the node's health and other pages of management, and refusals.
+//! Responses that depend only on the request head: health checks, metrics, status, and early rejections.
 
 use http::StatusCode;
 use http::request::Parts;
@@ -16,7 +16,7 @@ use levada_host::random;
 use levada_host::web::response::{self, HttpResponse, TEXT};
 
 impl Gateway {
-    /// The answer to a request whose body need not be read.
+    /// Returns the response to a request whose body need not be read.
     pub(crate) fn answer_to_head(
         &self,
         head: &Parts,
@@ -53,7 +53,7 @@ impl Gateway {
         if let Some(why) = self.browsers.refusal(head, terms.is_tls) {
             return Some(response::closing(refused(self, head, why)));
         }
-        // Where callers must prove who they are, it depends on that.
+        // If authentication is enforced, these pages are served later, after an access check.
         let is_open = self.is_open_to_readers();
         (is_reading && is_open).then(|| self.page(path)).flatten()
     }
@@ -72,13 +72,13 @@ impl Gateway {
         })
     }
 
-    /// Whether everybody may read what is told of queues and members.
+    /// Whether any caller may read the metrics and status of queues and members.
     fn is_open_to_readers(&self) -> bool {
         let mode = self.identity().map(Identity::mode);
         mode.unwrap_or_else(|_| self.options.auth.assumed()) != AuthMode::Enforce
     }
 
-    /// Another page of management.
+    /// The metrics or status page at `path`, if there is one.
     pub(crate) fn page(&self, path: &str) -> Option<HttpResponse> {
         const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
         match path {
@@ -97,11 +97,11 @@ impl Gateway {
     }
 }
 
-/// What a client is told that came when there were too many.
+/// The error message for a client beyond the connection limits.
 const TOO_MANY: &str =
     "too many connections, in total or from this address; only /health is available\n";
 
-/// A refusal in the caller's own protocol.
+/// An error response in the caller's protocol.
 fn refused(gateway: &Gateway, head: &Parts, why: String) -> HttpResponse {
     if admin_access::name_of(head.uri.path()).is_some() {
         return response::json_error(StatusCode::FORBIDDEN, &why);

@@ -1,6 +1,7 @@
-//! Places for clients that have not said yet what they want: TLS handshakes, and connections beyond the bounds. When all are
-//! taken, one who comes from an address with few of them gets that of the oldest one of the address with the most: a single
-//! stranger keeps nobody out, and many clients behind one address (a balancer's, say) may have all that nobody else wants.
+//! A fair pool of slots for clients that have not sent a request yet: TLS handshakes, and connections beyond the
+//! limits. When the pool is full, a client from an address with few slots evicts the oldest slot of the address with
+//! the most. So one attacker cannot lock others out, while many clients behind one address, such as a load balancer,
+//! can use all spare slots.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv6Addr};
@@ -8,10 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot;
 
-/// Who asks for IPv6 has this many bits of an address, at least, to choose the others from.
+/// The IPv6 prefix length that counts as one client, because a subscriber usually controls a whole /64.
 const V6_PREFIX_BITS: u32 = 64;
 
-/// All places of a kind.
+/// A fixed number of slots, shared fairly between client addresses.
 #[derive(Debug)]
 pub(crate) struct Places {
     max: usize,
@@ -22,22 +23,22 @@ pub(crate) struct Places {
 struct Table {
     count: usize,
     next: u64,
-    /// By address, and then in the order in which they were taken. Dropping what is there tells who has it.
+    /// The slots in use, by address and then by age. Dropping a sender notifies the slot's holder.
     by_address: HashMap<IpAddr, BTreeMap<u64, oneshot::Sender<()>>>,
 }
 
-/// One of them, until it is dropped.
+/// A slot in the pool. Dropping it releases the slot.
 #[derive(Debug)]
 pub(crate) struct Place {
     places: Arc<Places>,
     address: IpAddr,
     number: u64,
-    /// Fails when the place goes to somebody else.
+    /// Fails when the slot is evicted.
     pub(crate) displaced: oneshot::Receiver<()>,
 }
 
 impl Places {
-    /// So many, and none is taken.
+    /// Creates a pool of `max` free slots.
     pub(crate) fn new(max: usize) -> Arc<Self> {
         Arc::new(Self {
             max,
@@ -45,18 +46,18 @@ impl Places {
         })
     }
 
-    /// One for an address; none if others need theirs as much.
+    /// Acquires a slot for an address. Returns `None` if the pool is full and no address has at least two more slots.
     pub(crate) fn take(self: &Arc<Self>, from: IpAddr) -> Option<Place> {
         let address = payer(from);
         let mut table = self.lock();
-        // By two, so that the other then still has no fewer.
+        // Require a lead of two, so that the evicted address still has at least as many slots afterwards.
         if table.count >= self.max && !table.make_room_for(address, 2) {
             return None;
         }
         Some(self.give(table, address))
     }
 
-    /// One for an address, whoever loses his: the oldest had its time.
+    /// Acquires a slot unconditionally. If the pool is full, evicts the oldest slot of the address with the most.
     pub(crate) fn take_from_oldest(self: &Arc<Self>, from: IpAddr) -> Place {
         let address = payer(from);
         let mut table = self.lock();
@@ -87,7 +88,7 @@ impl Places {
 }
 
 impl Table {
-    /// Ends the oldest one of the address that has the most, if that has more than the other by `lead`.
+    /// Evicts the oldest slot of the address with the most, if it has at least `lead` more than `address`.
     fn make_room_for(&mut self, address: IpAddr, lead: usize) -> bool {
         let own = self.by_address.get(&address).map_or(0, BTreeMap::len);
         let most = self
@@ -125,7 +126,7 @@ impl Drop for Place {
     }
 }
 
-/// Whom a client counts for.
+/// The address that a client is counted under: its IPv4 address, or its IPv6 prefix.
 pub(crate) fn payer(from: IpAddr) -> IpAddr {
     match from.to_canonical() {
         IpAddr::V6(address) => {
@@ -149,20 +150,27 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_with_all_of_them_keeps_nobody_out() {
+    fn address_with_all_slots_does_not_lock_out_others() {
         let places = Places::new(4);
         let take = |text| places.take(ip(text));
         let mut strangers: Vec<_> = (0..4).filter_map(|_| take("10.0.0.1")).collect();
         assert_eq!(strangers.len(), 4);
-        assert!(take("10.0.0.1").is_none(), "its own it may not displace");
+        assert!(
+            take("10.0.0.1").is_none(),
+            "an address cannot evict its own slots"
+        );
         let mut other = take("10.0.0.2").unwrap();
         let displaced: Vec<bool> = strangers.iter_mut().map(is_displaced).collect();
-        assert_eq!(displaced, [true, false, false, false], "the oldest");
+        assert_eq!(
+            displaced,
+            [true, false, false, false],
+            "only the oldest slot is evicted"
+        );
         let second = take("10.0.0.2").unwrap();
-        assert!(take("10.0.0.2").is_none(), "two and two");
+        assert!(take("10.0.0.2").is_none(), "both addresses have two slots");
         assert!(take("10.0.0.1").is_none());
         assert!(!is_displaced(&mut other));
-        // What has ended makes room, and is counted once.
+        // A released slot becomes free, and an evicted one is not released twice.
         drop(strangers);
         drop(second);
         let more: Vec<_> = (0..4).filter_map(|_| take("10.0.0.3")).collect();
@@ -173,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_with_one_each_are_not_displaced_by_one_more() {
+    fn addresses_with_one_slot_each_are_not_evicted() {
         let places = Places::new(2);
         let _first = places.take(ip("10.0.0.1")).unwrap();
         let _second = places.take(ip("10.0.0.2")).unwrap();
@@ -181,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_gets_the_oldest_place() {
+    fn take_from_oldest_evicts_the_oldest_slot() {
         let places = Places::new(2);
         let take = |text| places.take_from_oldest(ip(text));
         let (mut first, mut second) = (take("10.0.0.1"), take("10.0.0.1"));
@@ -194,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_of_one_network_count_together() {
+    fn ipv6_addresses_are_grouped_by_prefix() {
         assert_eq!(payer(ip("2001:db8:1:2:3::4")), ip("2001:db8:1:2::"));
         assert_eq!(payer(ip("::ffff:10.0.0.1")), ip("10.0.0.1"));
         assert_eq!(payer(ip("10.0.0.1")), ip("10.0.0.1"));

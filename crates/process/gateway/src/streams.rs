@@ -1,5 +1,6 @@
-//! The tasks of HTTP/2 requests. One whose answer is not taken ends, and its memory with it: on the socket other answers may
-//! move all the while, so that the connection does not look stalled.
+//! Runs the tasks of HTTP/2 requests, and ends a request whose client stops reading its response, which frees its
+//! memory. The connection's stall timeout cannot detect this, because other responses may still make progress on the
+//! same socket.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
@@ -13,11 +14,11 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use crate::limits::WRITE_STALL_SECS_MAX;
 
 tokio::task_local! {
-    /// Whether the client took a part of the answer since this was last looked at.
+    /// Whether the client has read part of the response since the last check.
     static HAS_MOVED: Cell<bool>;
 }
 
-/// Runs requests of HTTP/2 connections.
+/// The executor for the requests of HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Streams;
 
@@ -31,16 +32,18 @@ where
     }
 }
 
-/// The next part of an answer is asked for: the client took those before. Outside of such a task nobody looks.
+/// Records that hyper polled the next chunk of a response, so the client has read the earlier ones. Has no effect
+/// outside an HTTP/2 request's task.
 pub(crate) fn note_move() {
     let _ = HAS_MOVED.try_with(|moved| moved.set(true));
 }
 
-/// Runs a request to its end, or until the client has taken nothing of the answer for too long. Dropped, it is reset.
+/// Runs a request until it completes, or until the client has not read the response for too long. Dropping the request
+/// resets its stream.
 async fn until_stalled(stream: impl Future) {
     const STALL_MAX: Duration = Duration::from_secs(WRITE_STALL_SECS_MAX as u64);
     let mut stream = pin!(stream);
-    // There is none for an answer that leaves at once.
+    // Created lazily, because most responses are sent immediately.
     let mut timer: Option<Pin<Box<Sleep>>> = None;
     poll_fn(|cx| {
         if stream.as_mut().poll(cx).is_ready() {
@@ -76,11 +79,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stream_ends_when_its_answer_is_not_taken() {
+    async fn stream_ends_when_the_client_stops_reading_its_response() {
         assert_eq!(
             seconds(sleep(Duration::from_secs(500))).await,
             500,
-            "a poll"
+            "a long poll is not a stall"
         );
         let stalled = async {
             note_move();

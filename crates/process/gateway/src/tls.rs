@@ -1,7 +1,7 @@
-//! The certificate that the port for clients shows, read from two PEM files, and read again when they change.
+//! The certificate of the client TLS port, loaded from two PEM files and reloaded when they change.
 //!
-//! rustls with ring. A file that cannot be used is told in words and with its name. A certificate that is in use stays until
-//! the files make a whole one again, so that a change of both may be seen half done.
+//! Uses rustls with ring. Errors name the file and the problem. The current certificate stays in use until the files
+//! form a valid pair again, so they need not be replaced atomically.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,21 +22,21 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// Bytes of a file; chains of certificates have some thousands.
+/// The maximum size of a PEM file. Certificate chains take a few kilobytes.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Why two files make no TLS.
+/// Why a certificate and its key cannot be loaded.
 #[derive(Debug, Error)]
 pub enum TlsError {
-    /// The system does not give the file.
+    /// The file cannot be read.
     #[error("cannot read {path}: {error}")]
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         error: io::Error,
     },
-    /// A file is far longer than any that would do.
+    /// The file exceeds the size limit.
     #[error("{0} is larger than 1 MiB, the limit for a certificate or key file")]
     TooLong(PathBuf),
     /// No certificate in the file.
@@ -47,30 +47,30 @@ pub enum TlsError {
         "{0} contains no private key in PEM format: expected -----BEGIN PRIVATE KEY-----, -----BEGIN EC PRIVATE KEY----- or -----BEGIN RSA PRIVATE KEY-----"
     )]
     NoKey(PathBuf),
-    /// The key wants a password.
+    /// The key is protected by a password.
     #[error(
         "the private key in {0} is encrypted, which is not supported; decrypt it with `openssl pkey`"
     )]
     Encrypted(PathBuf),
-    /// PEM that is broken.
+    /// The file is not valid PEM.
     #[error("{path} is not a valid PEM file: {error}")]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The parse error.
         error: String,
     },
-    /// A key of a kind that TLS here does not use.
+    /// The key's type is not supported.
     #[error(
         "the private key in {path} cannot be used ({error}); supported key types are RSA (2048 bits or more), ECDSA (P-256 or P-384) and Ed25519"
     )]
     Unfit {
         /// The file.
         path: PathBuf,
-        /// What the library said.
+        /// The error from rustls.
         error: String,
     },
-    /// Each is right, and they are not a pair.
+    /// The key does not match the certificate.
     #[error(
         "the private key in {key} does not match the certificate in {certificate}; the server certificate must be the first in that file"
     )]
@@ -80,23 +80,23 @@ pub enum TlsError {
         /// The key's file.
         key: PathBuf,
     },
-    /// The library refuses the whole.
+    /// rustls rejects the configuration.
     #[error("failed to configure TLS: {0}")]
     Library(#[from] rustls::Error),
 }
 
-/// For how long a certificate is good.
+/// A certificate's validity at a given time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Validity {
-    /// At the time that was asked for.
+    /// It is valid.
     Good,
-    /// It begins later.
+    /// It is not valid yet.
     NotYet,
-    /// It has ended.
+    /// It has expired.
     Ended,
 }
 
-/// TLS with the certificate and the key of two files.
+/// A TLS acceptor with a certificate and key that can be reloaded from their files.
 pub struct Tls {
     certificate: PathBuf,
     key: PathBuf,
@@ -113,11 +113,11 @@ impl std::fmt::Debug for Tls {
     }
 }
 
-/// What is shown to clients whose handshake begins now.
+/// Provides the current certificate to new handshakes.
 #[derive(Debug)]
 struct Shown(RwLock<Pair>);
 
-/// A certificate with its key, and what both files were.
+/// A certificate with its key, and a digest of both files.
 #[derive(Clone, Debug)]
 struct Pair {
     certified: Arc<CertifiedKey>,
@@ -141,7 +141,7 @@ impl Shown {
 }
 
 impl Tls {
-    /// Reads both files, the certificate's with the chain behind it. Blocks on the disk.
+    /// Loads the certificate chain and the key. Blocks on the disk.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
         let shown = Arc::new(Shown(RwLock::new(read_pair(certificate, key)?)));
         let mut config = ServerConfig::builder_with_provider(provider())
@@ -157,7 +157,8 @@ impl Tls {
         })
     }
 
-    /// Reads the files again; `true` if another certificate is shown from now on. On an error the old one stays. Blocks on the disk.
+    /// Reloads the files, and returns whether the certificate has changed. After an error, the old one stays in use.
+    /// Blocks on the disk.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let pair = read_pair(&self.certificate, &self.key)?;
         let mut shown = self.shown.0.write().unwrap_or_else(PoisonError::into_inner);
@@ -166,7 +167,7 @@ impl Tls {
         Ok(is_other)
     }
 
-    /// Whether the certificate is good at a time. What cannot be said without a time is not judged: who is named, who vouches.
+    /// Checks the certificate's validity period. Host names and issuers are not checked.
     pub fn validity(&self, at: SystemTime) -> Validity {
         let pair = self.shown.pair();
         let since = at.duration_since(SystemTime::UNIX_EPOCH);
@@ -182,7 +183,7 @@ impl Tls {
         }
     }
 
-    /// A client's handshake. Nothing here bounds its time.
+    /// Performs a client's handshake. The caller must apply a timeout.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         self.acceptor.accept(stream).await
     }
@@ -192,7 +193,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// As a client that trusts the end of the chain would: the time of the first is looked at before all else.
+/// Verifies the chain as a client that trusts its last certificate would. The leaf's validity period is checked first.
 fn judge(chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), rustls::Error> {
     let (Some(own), Some(last)) = (chain.first(), chain.last()) else {
         return Ok(());
@@ -209,7 +210,7 @@ fn judge(chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), rustls::Error
         .map(|_| ())
 }
 
-/// A certificate with its key, and a digest that is another one when a file has changed. Blocks on the disk.
+/// Reads a certificate with its key, and a digest that changes when either file does. Blocks on the disk.
 ///
 /// # Errors
 /// The files cannot be used, or do not belong together.
@@ -221,7 +222,7 @@ pub fn read_certified(
     Ok((pair.certified, pair.digest.to_vec()))
 }
 
-/// Those who sign certificates, of a file with one or more of theirs, and a digest of it. Blocks on the disk.
+/// Reads one or more CA certificates from a file, and a digest of it. Blocks on the disk.
 ///
 /// # Errors
 /// The file cannot be used.
@@ -312,7 +313,7 @@ mod tests {
 
     use super::*;
 
-    /// A directory with a certificate `c` and its key `k`, good from an hour ago for so long.
+    /// A directory with a certificate `c` and its key `k`, valid from an hour ago for the duration `good`.
     fn files(good: Duration) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         write(dir.path(), good);
@@ -342,7 +343,7 @@ mod tests {
     const DAY: Duration = Duration::from_secs(86_400);
 
     #[test]
-    fn what_is_wrong_with_a_file_is_said_with_its_name() {
+    fn load_errors_name_the_file_and_the_problem() {
         let dir = files(DAY);
         let path = dir.path();
         let (c, k) = (path.join("c"), path.join("k"));
@@ -403,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_good_for_its_time() {
+    fn validity_follows_the_certificate_dates() {
         let now = SystemTime::now();
         let tls = load(files(DAY).path()).unwrap();
         assert_eq!(tls.validity(now), Validity::Good);
@@ -412,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_files_is_taken_when_it_is_whole() {
+    fn reload_applies_a_change_only_when_both_files_match() {
         let dir = files(DAY);
         let tls = load(dir.path()).unwrap();
         assert!(!tls.reload().unwrap(), "nothing has changed");

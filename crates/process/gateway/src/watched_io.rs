@@ -1,4 +1,4 @@
-//! A socket, or TLS on one, that tells its [`Connection`] when bytes move. Sits between hyper and tokio.
+//! Wraps a socket or TLS stream, and reports I/O progress to its [`Connection`]. Sits between hyper and tokio.
 
 use std::io;
 use std::pin::Pin;
@@ -11,7 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connection::Connection;
 
-/// Pieces of up to so many bytes are joined before they are written: `send` takes a shorter way through the kernel than `writev`.
+/// Vectored writes of up to this many bytes are joined into one buffer: `send` has a shorter path through the kernel
+/// than `writev`.
 const JOINED_BYTES_MAX: usize = 2_048;
 
 /// The socket.
@@ -81,7 +82,7 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // TLS takes some bytes before the socket does; what is stuck there shows only here.
+        // TLS buffers bytes before they reach the socket, so some stalls show only in a flush.
         let outcome = Pin::new(&mut self.io).poll_flush(cx);
         self.note(outcome)
     }
@@ -91,7 +92,7 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
     }
 }
 
-/// The pieces one after the other, if they fit into `room`.
+/// Concatenates the slices into `buffer`, if they fit.
 fn join<'a>(pieces: &[io::IoSlice<'_>], room: &'a mut [u8]) -> Option<&'a [u8]> {
     let mut end = 0;
     for piece in pieces {
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_are_joined_whole_or_not_at_all() {
+    fn slices_are_joined_only_if_they_all_fit() {
         let pieces = [&b"head"[..], b"", b"body"].map(io::IoSlice::new);
         for room in [8, 9] {
             assert_eq!(join(&pieces, &mut vec![0; room]), Some(&b"headbody"[..]));

@@ -1,4 +1,5 @@
-//! The page for who opens the endpoint in a browser: what runs here, whether it works, and the first commands.
+//! The welcome page for a browser that opens the endpoint: the server's name, its health, and the first commands to
+//! try.
 
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
@@ -7,10 +8,10 @@ use crate::options::GatewayOptions;
 use levada_host::web::response::{self, HttpResponse};
 
 const PAGE: &str = include_str!("welcome.html");
-/// Nothing is loaded and nothing runs.
+/// The content security policy: no external resources and no scripts.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// Whether a person asks: a program that wants something has an action in the address, and does not want HTML.
+/// Whether the request is from a person's browser. API clients specify an action and do not request HTML.
 pub(crate) fn is_wanted(head: &Parts) -> bool {
     let accepts = head.headers.get(header::ACCEPT);
     head.uri.path() == "/"
@@ -18,7 +19,7 @@ pub(crate) fn is_wanted(head: &Parts) -> bool {
         && accepts.is_some_and(|types| types.to_str().unwrap_or("").contains("text/html"))
 }
 
-/// The page.
+/// Renders the welcome page.
 pub(crate) fn page(
     head: &Parts,
     options: &GatewayOptions,
@@ -82,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_caller_says_is_text() {
+    fn client_supplied_text_is_html_escaped() {
         assert_eq!(
             escaped("<script src=\"//a?b&c\">"),
             "&lt;script src=&quot;//a?b&amp;c&quot;&gt;"

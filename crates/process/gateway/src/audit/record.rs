@@ -1,4 +1,4 @@
-//! One line of the audit log: who asked for what, and what became of it.
+//! One record of the audit log: the caller, the request and its outcome.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -16,10 +16,11 @@ use levada_host::Caller;
 use levada_host::clock;
 use levada_host::random;
 
-/// Characters of what a client says in one place.
+/// The maximum number of characters recorded for each client-supplied string.
 const TEXT_MAX: usize = 1_024;
 
-/// Parts of the error codes whose messages name only resources. Any other message may quote a secret from the request.
+/// Substrings of the error codes whose messages name only resources. Any other message may quote a secret from the
+/// request.
 const QUOTABLE_ERRORS: &[&str] = &[
     "Conflict",
     "Exist",
@@ -30,10 +31,10 @@ const QUOTABLE_ERRORS: &[&str] = &[
 ];
 const MESSAGE_OMITTED: &str = "The message is omitted because it may quote the request.";
 
-/// The source of an operation.
+/// The event source of admin operations.
 pub(super) const OPERATED: &str = "levada";
 
-/// A call, before it is known what becomes of it.
+/// A call whose outcome is not known yet.
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) source: &'static str,
@@ -43,11 +44,11 @@ pub(super) struct Call {
     pub(super) user_agent: Option<HeaderValue>,
     pub(super) access_key: Option<String>,
     pub(super) parameters: Value,
-    /// It changes something, and does not only use it.
+    /// Whether the call is a control-plane change, as opposed to a data-plane request.
     pub(super) is_change: bool,
 }
 
-/// What became of it.
+/// The outcome of a call.
 pub(super) struct End<'a> {
     pub(super) caller: Option<&'a Caller>,
     /// The error's code and message.
@@ -56,7 +57,7 @@ pub(super) struct End<'a> {
 }
 
 impl End<'_> {
-    /// Whether the caller may not do this, or has not proved who it is.
+    /// Whether the call failed authentication or authorization.
     pub(super) fn is_refused(&self) -> bool {
         let is_denial = |(code, _)| {
             matches!(
@@ -80,7 +81,7 @@ pub(super) fn shortened(text: &str) -> String {
 }
 
 impl Call {
-    /// What is to be known of a call before its request is gone. `signature` is its, if that has been read.
+    /// Captures what the record needs before the request is dropped. `signature` is the request's signature, if parsed.
     pub(super) fn new(
         (source, action): (&'static str, Cow<'static, str>),
         is_change: bool,
@@ -144,7 +145,7 @@ impl Call {
             } else {
                 MESSAGE_OMITTED
             };
-            // A wrong signature has the whole request behind its first line.
+            // After its first line, the message of a signature mismatch quotes the whole request.
             record["errorMessage"] = shortened(message.lines().next().unwrap_or_default()).into();
         }
         record

@@ -1,4 +1,4 @@
-//! What the pages of the console may ask, each for who looks at it: the views of operators, and actions of AWS's API.
+//! The API through which console pages call admin views and AWS actions, with the visitor's permissions.
 
 mod requests;
 
@@ -25,25 +25,25 @@ use levada_host::Caller;
 /// The node's own operations that the console may call, besides those of services. Others change the cluster or export its data.
 const NODE_VIEWS: [&str; 3] = ["doctor", "report", "status"];
 
-/// Where a page asks.
+/// Executes requests on behalf of a console visitor.
 pub struct Desk<'a> {
     gateway: &'a Gateway,
     connection: &'a Connection,
     is_h2: bool,
     head: &'a Parts,
     peer: SocketAddr,
-    /// Who has signed in.
+    /// The signed-in principal.
     principal: Option<Arc<Principal>>,
     is_open: bool,
     may_change: bool,
 }
 
-/// Why there is no answer.
+/// Why a console request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// As in HTTP: 404 if there is no such thing, 403 if the visitor may not, 503 if nobody answers.
+    /// The HTTP status: 404 if the resource does not exist, 403 if access is denied, 503 if it is unavailable.
     pub status: u16,
-    /// In words.
+    /// The error message.
     pub why: String,
 }
 
@@ -57,7 +57,7 @@ impl Refused {
 }
 
 impl<'a> Desk<'a> {
-    /// One that answers nothing.
+    /// Creates an API that rejects every request, for a visitor who has not signed in.
     pub(super) fn closed(
         gateway: &'a Gateway,
         connection: &'a Connection,
@@ -76,7 +76,7 @@ impl<'a> Desk<'a> {
         }
     }
 
-    /// One for somebody who may look, and change something if a form asks for it.
+    /// Creates an API for an admitted visitor. Changes require `may_change`, which is set for a submitted form.
     pub(super) fn open(
         gateway: &'a Gateway,
         (connection, is_h2): (&'a Connection, bool),
@@ -106,7 +106,7 @@ impl<'a> Desk<'a> {
         }
     }
 
-    /// Refuses an anonymous visitor who was admitted by an unconfirmed or outdated mode.
+    /// Rejects an anonymous visitor who was admitted by an unconfirmed or outdated mode.
     fn check_mode(&self, name: &str) -> Result<(), Refused> {
         if admin_access::must_wait_for_mode(self.gateway, name) {
             return Err(Refused::new(503, admin_access::MODE_UNCONFIRMED));
@@ -134,10 +134,10 @@ impl<'a> Desk<'a> {
         self.check_mode(action)
     }
 
-    /// What `POST /_levada/<view>` answers.
+    /// Returns the response of `POST /_levada/<view>`.
     ///
     /// # Errors
-    /// The view's refusal, or that the visitor may not have it.
+    /// The view fails, or the visitor is not permitted to use it.
     #[boxed]
     pub async fn ask(&self, view: &str, question: &Value) -> Result<Value, Refused> {
         let operation = self.gateway.admin_operation(view);
@@ -200,11 +200,11 @@ impl<'a> Desk<'a> {
         read(answer.status, &answer.body, "error")
     }
 
-    /// What an action answers in AWS's JSON, such as `AmazonSQS.SendMessage`, or `/GetClip` of a service whose actions are paths, for the
-    /// visitor's account or this one.
+    /// Calls an action in AWS's JSON protocol, such as `AmazonSQS.SendMessage`, or `/GetClip` for a service whose
+    /// actions are paths. It runs in the visitor's account if they are signed in, and otherwise in the given one.
     ///
     /// # Errors
-    /// AWS's refusal.
+    /// The service returns an error.
     #[boxed]
     pub async fn call(
         &self,
@@ -214,7 +214,7 @@ impl<'a> Desk<'a> {
     ) -> Result<Value, Refused> {
         let action = target.rsplit(['.', '/']).next().unwrap_or(target);
         self.check_action(action)?;
-        // Paths begin with a small letter.
+        // Paths start with a lowercase letter.
         let path = target
             .strip_prefix('/')
             .and_then(|action| action.split_at_checked(1));
@@ -258,7 +258,7 @@ impl<'a> Desk<'a> {
     }
 }
 
-/// A document, or the member of one that says why there is none.
+/// Parses a JSON response. For an error status, the member `why` becomes the error message.
 fn read(status: u16, body: &[u8], why: &str) -> Result<Value, Refused> {
     let document: Value = match body {
         [] => Value::Null,

@@ -1,8 +1,8 @@
-//! `/console`: who may look at it, and what its pages may ask. The pages are the server's to make ([`Console`]).
+//! Access control and sessions for `/console`. The server renders the pages ([`Console`]).
 //!
-//! Where callers need not prove who they are, it is for those who may operate: on this machine, unless `admin.callers` says
-//! otherwise. Elsewhere people sign in by a key of a user, and each page asks for them what the same user's commands would be
-//! told. A form is taken from our own pages alone: by what the browser says of its origin, and by a token that only they have.
+//! Unless authentication is enforced, the console is open to the same callers as admin operations: those on this
+//! machine, or as `admin.callers` specifies. Otherwise, users sign in with an access key, and pages have the
+//! permissions of that user. To prevent CSRF, a form must come from the console's origin and carry the session's token.
 
 mod desk;
 mod session;
@@ -32,23 +32,24 @@ use levada_host::web::is_read_only;
 use levada_host::web::response::{self, HttpResponse, TEXT};
 
 const PATH: &str = "/console";
-/// Where the form goes by which people sign in, and the one by which they leave.
+/// The paths of the sign-in and sign-out forms.
 const SIGN_IN: &str = "/sign-in";
 const SIGN_OUT: &str = "/sign-out";
-/// What pages are made of besides. It tells nothing.
+/// The path of static assets, which contain nothing confidential.
 const ASSETS: &str = "/assets/";
-/// The member of a form that shows that a page of ours had it.
+/// The form field with the CSRF token.
 const TOKEN: &str = "token";
-/// What temporary keys begin with.
+/// The prefix of temporary access keys.
 const TEMPORARY: &str = "ASIA";
-/// The most bytes of a form of somebody who has not signed in.
+/// The maximum size of a form from a visitor who has not signed in.
 const SIGN_IN_BYTES_MAX: usize = 16 * 1_024;
-/// Everything comes from here, and nothing runs that stands in a page. Video is put together by the page's own script: `blob:`.
+/// The content security policy: same-origin resources only, and no inline scripts. The video player's script needs
+/// `blob:`.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; media-src 'self' blob:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// Makes the pages. Implemented by the server.
+/// Renders the console's pages. Implemented by the server.
 pub trait Console: Send + Sync + 'static {
-    /// A page, or what becomes of a form. What it needs to know it asks at the `desk`.
+    /// Renders a page or handles a form. It reads and changes data through `api`.
     fn answer<'a>(
         &'a self,
         visit: Visit,
@@ -56,41 +57,41 @@ pub trait Console: Send + Sync + 'static {
     ) -> Pin<Box<dyn Future<Output = ConsoleAnswer> + Send + 'a>>;
 }
 
-/// A request for a page, by somebody who may have it.
+/// A request for a console page.
 #[derive(Debug)]
 pub struct Visit {
     /// Cluster time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
-    /// What follows `/console` in the address.
+    /// The path after `/console`.
     pub path: String,
-    /// What follows the `?`.
+    /// The query string, without the `?`.
     pub query: String,
-    /// What a form brings that one of our pages had.
+    /// The body of a submitted form, whose origin and token have been verified.
     pub form: Option<Bytes>,
-    /// Who looks.
+    /// The visitor's identity.
     pub visitor: Visitor,
-    /// What forms must bring as `token`.
+    /// The CSRF token that forms must submit as `token`.
     pub token: String,
-    /// The account that is looked at if nobody says another.
+    /// The account to show unless the request selects another.
     pub account: AccountId,
     /// The region.
     pub region: Region,
-    /// The address of this node, as the visitor has it.
+    /// This node's URL, as the visitor reaches it.
     pub endpoint: String,
 }
 
-/// Who looks at a page.
+/// The identity of a console visitor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Visitor {
-    /// Somebody on this machine, or whoever is let in.
+    /// A visitor who was admitted without signing in, because authentication is not enforced.
     Anybody,
-    /// A user, by the ARN.
+    /// A signed-in user, with their ARN.
     User(String),
-    /// Nobody yet: all there is for it is the form to sign in, and why an earlier try was refused.
+    /// A visitor who has not signed in and sees only the sign-in form, with the reason why an earlier attempt failed.
     Stranger(Option<String>),
 }
 
-/// An answer of the console.
+/// A response of the console.
 #[derive(Debug)]
 pub struct ConsoleAnswer {
     /// The HTTP status.
@@ -99,13 +100,13 @@ pub struct ConsoleAnswer {
     pub content_type: &'static str,
     /// The body.
     pub body: Bytes,
-    /// Where to go on.
+    /// The target of a redirect.
     pub location: Option<String>,
-    /// It is the same for good, by its address.
+    /// Whether the content at this URL never changes, so that browsers may cache it.
     pub is_constant: bool,
 }
 
-/// Whether a path is the console's.
+/// Whether a path belongs to the console.
 pub(crate) fn is_for(path: &str) -> bool {
     behind(path).is_some()
 }
@@ -115,7 +116,7 @@ fn behind(path: &str) -> Option<&str> {
     (behind.is_empty() || behind.starts_with('/')).then_some(behind)
 }
 
-/// Answers a request for the console.
+/// Handles a request for the console.
 pub(crate) async fn answer(
     gateway: &Gateway,
     (connection, is_h2): (&Connection, bool),
@@ -261,7 +262,7 @@ fn visit_of(gateway: &Gateway, head: &Parts, is_tls: bool, path: &str, visitor: 
     }
 }
 
-/// Why this caller may not look, where nobody proves who he is.
+/// The reason to deny this caller access while authentication is not enforced.
 fn who_may_not(callers: AdminCallers, peer: SocketAddr, head: &Parts) -> Option<&'static str> {
     if callers == AdminCallers::All {
         return None;
@@ -278,7 +279,7 @@ fn who_may_not(callers: AdminCallers, peer: SocketAddr, head: &Parts) -> Option<
     )
 }
 
-/// Who has signed in. Else why not, if there is something to say.
+/// Returns the session and its signed-in principal. The error may have a message for the sign-in page.
 async fn who(
     gateway: &Gateway,
     head: &Parts,
@@ -298,7 +299,7 @@ async fn who(
     }
 }
 
-/// Whom a key stands for. A temporary one is known by its token.
+/// Finds the principal of an access key. A temporary key also needs its session token.
 async fn principal(
     gateway: &Gateway,
     key: &str,
@@ -321,7 +322,7 @@ async fn principal(
     }
 }
 
-/// Lets somebody in who knows the secret of a key.
+/// Signs in a visitor who submits a valid access key and secret.
 async fn sign_in(
     gateway: &Gateway,
     head: &Parts,
@@ -343,7 +344,7 @@ async fn sign_in(
         Caller::internal(principal.account, region).proved(principal.clone(), false)
     });
     if let Some(audit) = &gateway.audit {
-        // The form has the secret, and is not shown to the log.
+        // The form contains the secret, so it is not passed to the audit log.
         let operator = caller.as_ref().map(Some).ok_or(None);
         let operated = audit.operated("console/sign-in", None, (head, &[]), peer.ip(), operator);
         Box::pin(operated).await;
@@ -368,7 +369,7 @@ async fn sign_in(
     ))
 }
 
-/// A member of a form.
+/// The value of a form field.
 fn member(form: &[u8], wanted: &str) -> String {
     let mut members = form_urlencoded::parse(form);
     let found = members.find(|(name, _)| name == wanted);
@@ -376,7 +377,7 @@ fn member(form: &[u8], wanted: &str) -> String {
     value.unwrap_or_default()
 }
 
-/// The page that somebody wanted who had to sign in. It is one of ours.
+/// The console page to return to after signing in. It is never on another site.
 fn back_of(form: &[u8]) -> String {
     let back = member(form, "back");
     let is_ours = is_for(back.split(['?', '#']).next().unwrap_or_default());
@@ -407,7 +408,7 @@ fn made(made: ConsoleAnswer) -> HttpResponse {
     answer
 }
 
-/// The same with what keeps browsers from doing more with it than showing it.
+/// Adds the security headers, such as the content security policy.
 fn shielded(mut answer: HttpResponse) -> HttpResponse {
     let headers = answer.headers_mut();
     for (name, value) in [

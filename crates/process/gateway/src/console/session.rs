@@ -1,9 +1,9 @@
-//! The cookie of the console.
+//! The console's session cookie.
 //!
-//! Where people sign in it names the key and an end, under a MAC by the key's own secret: every node of the cluster can check it,
-//! nothing is kept, and a key that is deleted ends what was begun with it. Of a temporary key it has the session token, too, without
-//! which no node knows the key. Elsewhere it is a number by chance. Either way its
-//! digest is what forms must bring, which no page of another site can know.
+//! After a sign-in, it contains the access key and an expiry time, with a MAC keyed by that key's secret. Any node can
+//! verify it without stored state, and deleting the key ends its sessions. For a temporary key it also contains the
+//! session token, which nodes need to resolve the key. Without a sign-in, it is a random value. Either way, its digest
+//! is the CSRF token, which other sites cannot know.
 
 use http::header;
 use http::request::Parts;
@@ -14,22 +14,22 @@ use sha2::{Digest as _, Sha256};
 use levada_host::random;
 
 const NAME: &str = "levada-console";
-/// For how long somebody stays signed in, in milliseconds: a shift.
+/// The lifetime of a session, in milliseconds.
 const LASTS_MS: u64 = 12 * 3_600_000;
-/// A cookie that is longer is none of ours. Browsers keep 4,096 bytes with the name and what is said of it.
+/// The maximum length of the cookie's value. Browsers store 4,096 bytes, including its name and attributes.
 const BYTES_MAX: usize = 3_900;
 
-/// What a session says of itself.
+/// The unverified contents of a session cookie.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Claims<'a> {
     pub(super) key: &'a str,
-    /// Until when it is good, in milliseconds since 1970.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub(super) until_ms: u64,
     /// The session token of a temporary key.
     pub(super) token: Option<String>,
 }
 
-/// What the browser keeps.
+/// A session, as stored in the cookie.
 #[derive(Debug)]
 pub(super) struct Session {
     value: String,
@@ -37,7 +37,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// The session that a request names, if it names one.
+    /// Reads the session from a request's cookies, if it has one.
     pub(super) fn of(head: &Parts) -> Option<Self> {
         let cookies = head.headers.get_all(header::COOKIE).into_iter();
         let mut pairs = cookies
@@ -53,7 +53,7 @@ impl Session {
         })
     }
 
-    /// One of nobody in particular.
+    /// Creates an anonymous session.
     pub(super) fn of_anybody() -> Self {
         Self {
             value: random::uuid().text().as_str().to_owned(),
@@ -61,7 +61,8 @@ impl Session {
         }
     }
 
-    /// One of somebody who has just shown the key's secret. None, if its token is longer than a cookie may be.
+    /// Creates a session for a visitor who has just signed in. Returns `None` if the session token is too long for a
+    /// cookie.
     pub(super) fn begin(
         key: &str,
         token: Option<&str>,
@@ -70,7 +71,7 @@ impl Session {
     ) -> Option<Self> {
         let mut claims = format!("{key}.{}", now_ms + LASTS_MS);
         if let Some(token) = token {
-            // Cookies cannot have all signs of base64.
+            // Use the URL-safe alphabet, because cookies cannot contain all base64 characters.
             claims = format!("{claims}.{}", token.replace('+', "-").replace('/', "_"));
         }
         let value = format!("{claims}.{}", hex(&principal.mark(&claims)));
@@ -78,7 +79,7 @@ impl Session {
         (value.len() <= BYTES_MAX).then_some(Self { value, is_new })
     }
 
-    /// What it says, as far as it is one of somebody.
+    /// Parses the claims. `None` for an anonymous session.
     pub(super) fn claims(&self) -> Option<Claims<'_>> {
         let (claims, _) = self.value.rsplit_once('.')?;
         let mut parts = claims.splitn(3, '.');
@@ -92,7 +93,7 @@ impl Session {
         })
     }
 
-    /// Whether it was begun with this key's secret.
+    /// Whether the session's MAC was created with this principal's secret.
     pub(super) fn is_by(&self, principal: &Principal) -> bool {
         let parts = self.value.rsplit_once('.');
         parts.is_some_and(|(claims, mark)| {
@@ -100,13 +101,13 @@ impl Session {
         })
     }
 
-    /// What forms must bring.
+    /// The CSRF token that forms must submit.
     pub(super) fn form_token(&self) -> String {
         let digest = Sha256::digest(format!("a form of {}", self.value));
         hex(&digest[..16])
     }
 
-    /// The header by which the browser gets it.
+    /// The value of the `Set-Cookie` header.
     pub(super) fn cookie(&self, secure: bool) -> String {
         let secure = if secure { "; Secure" } else { "" };
         format!(
@@ -116,13 +117,13 @@ impl Session {
         )
     }
 
-    /// The same, if the browser has yet to get it.
+    /// The value of the `Set-Cookie` header, if the session is new.
     pub(super) fn new_cookie(&self, secure: bool) -> Option<String> {
         self.is_new.then(|| self.cookie(secure))
     }
 }
 
-/// The header that takes the cookie away.
+/// The value of the `Set-Cookie` header that deletes the cookie.
 pub(super) fn none() -> String {
     format!("{NAME}=; Path=/console; HttpOnly; SameSite=Strict; Max-Age=0")
 }
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn each_browser_has_its_own_token() {
+    fn each_session_has_a_distinct_form_token() {
         let (one, other) = (Session::of_anybody(), Session::of_anybody());
         assert_ne!(one.form_token(), other.form_token());
         let back = of(one.new_cookie(true).unwrap().split(';').next().unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! A queue's attributes: bounds, defaults, what is kept and what is read back.
+//! Queue attributes: limits, defaults, and how they are stored and returned.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ fn set(name: &str, value: &str, fifo: bool) -> String {
 }
 
 #[test]
-fn numbers_keep_their_bounds() {
+fn numeric_attributes_are_range_checked() {
     for (name, least, most) in [
         ("DelaySeconds", 0, 900),
         ("MaximumMessageSize", 1_024, 1_048_576),
@@ -55,7 +55,7 @@ fn numbers_keep_their_bounds() {
 }
 
 #[test]
-fn flags_and_words_keep_their_bounds() {
+fn boolean_and_string_attributes_are_validated() {
     for (name, good, bad) in [
         (
             "SqsManagedSseEnabled",
@@ -89,7 +89,7 @@ fn flags_and_words_keep_their_bounds() {
 }
 
 #[test]
-fn what_cannot_be_set_is_unknown() {
+fn read_only_and_unknown_attributes_are_rejected_as_unknown() {
     for name in [
         "Nope",
         "All",
@@ -144,7 +144,7 @@ fn refused(attribute: &str, value: &str, reason: &str) {
 }
 
 #[test]
-fn redrive_policies() {
+fn redrive_policy_is_validated() {
     let policy = |count: &str| {
         format!("{{\"deadLetterTargetArn\":\"{TARGET}\",\"maxReceiveCount\":{count}}}")
     };
@@ -204,7 +204,7 @@ fn redrive_policies() {
 }
 
 #[test]
-fn redrive_allow_policies() {
+fn redrive_allow_policy_is_validated() {
     let arn: QueueArn = TARGET.parse().unwrap();
     for (text, permission, allows) in [
         (
@@ -276,7 +276,7 @@ fn redrive_allow_policies() {
 }
 
 #[test]
-fn policies() {
+fn access_policy_is_validated() {
     assert_eq!(set("Policy", "{\"Statement\":[]}", false), "ok");
     assert_eq!(set("Policy", "", false), "ok");
     for bad in ["x", "[]", "{}", "{\"Statement\":1}"] {
@@ -303,7 +303,7 @@ fn policies() {
 }
 
 #[test]
-fn a_statement_is_read_in_a_list() {
+fn single_policy_statement_is_returned_as_a_list() {
     let read = |policy: &str| {
         let set = QueueAttributes::for_set(&map(&[("Policy", policy)]), false).unwrap();
         set.verbatim["Policy"].clone()
@@ -316,7 +316,7 @@ fn a_statement_is_read_in_a_list() {
 }
 
 #[test]
-fn attributes_that_exclude_each_other() {
+fn encryption_attributes_are_mutually_exclusive() {
     let both = map(&[
         ("KmsMasterKeyId", "alias/aws/sqs"),
         ("SqsManagedSseEnabled", "true"),
@@ -334,13 +334,13 @@ fn attributes_that_exclude_each_other() {
             .to_string(),
         sse
     );
-    // Setting one alone takes the other's place.
+    // Setting one of them replaces the other.
     let managed = QueueAttributes::from_stored(&map(&[("SqsManagedSseEnabled", "true")]));
     let to_kms = QueueAttributes::for_set(&map(&[("KmsMasterKeyId", "k")]), false).unwrap();
     let kms = managed.with(&to_kms);
     let off = ("SqsManagedSseEnabled", "false");
     assert_eq!(kms.verbatim, map(&[("KmsMasterKeyId", "k"), off]));
-    // Without the key there is no encryption, and its reuse period is not read.
+    // Without the key there is no encryption, and the key's reuse period is not returned.
     let period = map(&[("KmsDataKeyReusePeriodSeconds", "600")]);
     let kms = kms.with(&QueueAttributes::for_set(&period, false).unwrap());
     let names = [
@@ -398,7 +398,7 @@ fn described(attributes: &QueueAttributes, names: &[QueueAttributeName]) -> Map 
 }
 
 #[test]
-fn a_plain_queue_reads_as_aws_has_it() {
+fn default_queue_attributes_match_aws() {
     let created = QueueAttributes::for_create(&Map::new(), false).unwrap();
     assert!(created.verbatim.is_empty());
     let expected = map(&[
@@ -423,8 +423,9 @@ fn a_plain_queue_reads_as_aws_has_it() {
 }
 
 #[test]
-fn a_fifo_queue_reads_back_what_was_set() {
-    // Terraform compares texts: spaces and the order of keys must stay. A count is read as a number, as AWS answers it.
+fn fifo_queue_returns_the_attributes_that_were_set() {
+    // Terraform compares the text, so spaces and key order must be preserved. The count is returned as a number, as on
+    // AWS.
     let redrive = "{ \"maxReceiveCount\" : \"3\",\n\"deadLetterTargetArn\": \"arn:aws:sqs:us-east-1:000000000001:dead.fifo\" }";
     let set = map(&[
         ("FifoQueue", "True"),
@@ -456,7 +457,7 @@ fn a_fifo_queue_reads_back_what_was_set() {
 }
 
 #[test]
-fn creating_again_compares_what_was_asked_for() {
+fn repeated_create_compares_only_the_requested_attributes() {
     let existing = QueueAttributes::from_stored(&map(&[
         ("DelaySeconds", "5"),
         (

@@ -1,4 +1,4 @@
-//! Requests in both protocols, as botocore writes them, and everything that is not a request.
+//! Decoding of SQS requests in the JSON and Query protocols, as botocore writes them, and of malformed input.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Uri};
@@ -40,10 +40,10 @@ fn sqs_request(incoming: Incoming) -> sqs::Request {
     }
 }
 
-/// `tests/data/requests.json` holds what botocore's own serializers made of one set of parameters:
-/// the newest one's JSON, and the Query form of 1.29.165, the last series whose SQS model spoke Query.
+/// `tests/data/requests.json` has botocore's serializations of one set of parameters: JSON from the newest version, and
+/// the Query form from 1.29.165, the last series whose SQS model used Query.
 #[test]
-fn both_protocols_say_the_same() {
+fn json_and_query_decode_to_the_same_request() {
     let cases: Vec<Value> = serde_json::from_str(include_str!("data/requests.json")).unwrap();
     let mut seen = std::collections::BTreeSet::new();
     for case in cases {
@@ -73,13 +73,13 @@ fn both_protocols_say_the_same() {
 }
 
 #[test]
-fn a_decoded_message_is_whole() {
+fn decoded_message_has_all_its_members() {
     let cases: Vec<Value> = serde_json::from_str(include_str!("data/requests.json")).unwrap();
     let case = cases.iter().find(|c| c["action"] == "SendMessage").unwrap();
     let sqs::Request::SendMessage(send) =
         sqs_request(form("/", case["query"].as_str().unwrap().to_owned()))
     else {
-        panic!("another action")
+        panic!("wrong action")
     };
     assert_eq!(send.queue_url, "http://localhost:4566/000000000001/orders");
     assert_eq!(send.message_body, "<hello> & \"wörld\" 🦀\r\n\t+%");
@@ -117,14 +117,14 @@ fn a_queue_url_path_names_the_queue() {
 }
 
 #[test]
-fn sts_is_told_apart() {
+fn sts_action_is_routed_to_sts() {
     let incoming = form("/", "Action=GetCallerIdentity&Version=2011-06-15");
     assert_eq!(incoming.service, &crate::codecs::support::STS);
     assert_eq!(incoming.action, "GetCallerIdentity");
 }
 
 #[test]
-fn json_11_is_answered_in_kind() {
+fn json_1_1_request_gets_a_json_1_1_response() {
     let mut headers = HeaderMap::new();
     headers.insert(
         "x-amz-target",
@@ -144,7 +144,7 @@ fn json_11_is_answered_in_kind() {
     assert!(incoming.call.is_ok());
 }
 
-/// What a request with these headers and this body is taken for.
+/// The protocol and action that are detected for a request with these headers and this body.
 fn taken(headers: &[(&'static str, &'static str)], body: &'static str) -> (Protocol, &'static str) {
     let headers = headers.iter().map(|(name, value)| {
         let name = http::HeaderName::from_static(name);
@@ -156,7 +156,7 @@ fn taken(headers: &[(&'static str, &'static str)], body: &'static str) -> (Proto
 }
 
 #[test]
-fn the_content_type_tells_a_form_from_json() {
+fn content_type_distinguishes_a_form_from_json() {
     let target = ("x-amz-target", "AmazonSQS.ListQueues");
     for form in [
         "application/x-www-form-urlencoded",
@@ -174,7 +174,7 @@ fn the_content_type_tells_a_form_from_json() {
 }
 
 #[test]
-fn who_asks_for_json_gets_it() {
+fn accept_header_selects_a_json_response() {
     use Protocol::{Query, QueryJson};
     for (accept, expected) in [
         ("*/*", Query),
@@ -198,7 +198,7 @@ fn who_asks_for_json_gets_it() {
 }
 
 #[test]
-fn what_is_no_action_is_refused() {
+fn missing_or_unknown_action_is_rejected() {
     let unknown = "com.amazon.coral.service#UnknownOperationException";
     for target in [
         "AmazonSQS.Nothing",
@@ -271,7 +271,7 @@ fn what_is_no_action_is_refused() {
 }
 
 #[test]
-fn a_queue_s_address_neither_makes_nor_lists_queues() {
+fn queue_url_path_rejects_create_queue_and_list_queues() {
     for action in ["CreateQueue", "ListQueues"] {
         let body = format!("Action={action}&QueueName=x");
         let error = form("/000000000001/q", body.clone()).call.unwrap_err();
@@ -280,7 +280,7 @@ fn a_queue_s_address_neither_makes_nor_lists_queues() {
             error.message,
             format!("The action {action} is not valid for this endpoint.")
         );
-        // An endpoint may lie below a path.
+        // An endpoint URL may have a path.
         assert!(form("/", body.clone()).call.is_ok() && form("/sqs", body).call.is_ok());
     }
     assert!(
@@ -306,7 +306,7 @@ fn check_type(action: &str, body: &str, message: &str) {
 }
 
 #[test]
-fn wrong_types_are_named_as_aws_names_them() {
+fn type_errors_have_the_same_messages_as_aws() {
     let map = "Start of structure or map found where not expected.";
     let list = "Start of list found where not expected";
     let in_map = "Unrecognized collection type class java.lang.String";
@@ -408,7 +408,7 @@ fn lists_and_maps_are_bounded() {
 }
 
 #[test]
-fn broken_json_has_no_message() {
+fn malformed_json_is_rejected_with_an_empty_message() {
     for body in [
         "",
         "{",
@@ -437,11 +437,11 @@ fn broken_json_has_no_message() {
 }
 
 #[test]
-fn what_can_be_a_string_is_one_and_the_unknown_is_ignored() {
+fn scalars_are_coerced_to_strings_and_unknown_members_are_ignored() {
     let body = r#"{"QueueUrl":null,"MessageBody":12.5,"MessageGroupId":true,"DelaySeconds":null,"Other":{"deep":[1,{}]},
         "MessageAttributes":{"n":{"DataType":"Number","StringValue":7},"gone":null}}"#;
     let sqs::Request::SendMessage(send) = sqs_request(json("AmazonSQS.SendMessage", body)) else {
-        panic!("another action")
+        panic!("wrong action")
     };
     assert_eq!((&*send.queue_url, &*send.message_body), ("", "12.5"));
     assert_eq!(send.message_group_id.as_deref(), Some("true"));
@@ -454,7 +454,7 @@ fn what_can_be_a_string_is_one_and_the_unknown_is_ignored() {
 }
 
 #[test]
-fn forms_with_wrong_types_are_refused() {
+fn forms_with_wrong_types_are_rejected() {
     for body in [
         "Action=SendMessage&DelaySeconds=x",
         "Action=ReceiveMessage&MaxNumberOfMessages=1.5",
@@ -484,7 +484,7 @@ fn any_target() -> impl Strategy<Value = String> {
     ]
 }
 
-/// JSON that is near to a request: known members with values of any kind.
+/// JSON that resembles a request: known members with values of any type.
 fn any_json() -> impl Strategy<Value = String> {
     let leaf = prop_oneof![
         Just("null".to_owned()),

@@ -1,5 +1,4 @@
-//! Requests to tables of any content: an answer, never a panic. The words of what is refused are tested beside the code
-//! and by the client suites.
+//! Arbitrary DynamoDB requests never cause a panic. The error messages are covered by unit tests and the client suites.
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Uri};
@@ -32,7 +31,7 @@ fn ask(action: Action, body: String) -> Result<Box<Request>, String> {
     }
 }
 
-/// Everything that can be made of a request without a table.
+/// Runs all the parsing and validation that needs no table.
 fn exercise(request: &Request) {
     let _ = request.validate();
     match request {
@@ -52,7 +51,7 @@ fn exercise(request: &Request) {
     }
 }
 
-/// JSON with the members that actions have.
+/// JSON with the member names of real actions.
 fn json() -> impl Strategy<Value = String> {
     let name = prop::sample::select(vec![
         "TableName",
@@ -177,14 +176,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_024))]
 
     #[test]
-    fn any_document_is_answered(action in prop::sample::select(Action::ALL.to_vec()), body in json()) {
+    fn arbitrary_json_never_panics(action in prop::sample::select(Action::ALL.to_vec()), body in json()) {
         if let Ok(request) = ask(action, body) {
             exercise(&request);
         }
     }
 
     #[test]
-    fn any_expression_is_answered(text in expression()) {
+    fn arbitrary_expressions_never_panic(text in expression()) {
         let names = [("#n".to_owned(), "name".to_owned())].into();
         let values: Item = [
             (":v".into(), AttributeValue::S("v".into())),
@@ -202,7 +201,7 @@ proptest! {
 }
 
 #[test]
-fn a_document_as_deep_as_its_body_allows_is_refused() {
+fn deeply_nested_document_is_rejected() {
     let deep = format!("{}null{}", "{\"L\":[".repeat(50_000), "]}".repeat(50_000));
     let body = format!("{{\"TableName\":\"t\",\"Item\":{{\"a\":{deep}}}}}");
     assert!(ask(Action::PutItem, body).is_err());

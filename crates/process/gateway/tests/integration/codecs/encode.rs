@@ -1,5 +1,6 @@
-//! Answers as bytes. `tests/data/responses.txt` holds them; each was read back by botocore's own parsers (1.43.11 for JSON, 1.29.165 for
-//! Query), which found the same in both protocols. With `WIRE_TRANSCRIPT` set, the test writes what it got to that path, for a change that is meant.
+//! Encoding of SQS responses. `tests/data/responses.txt` has the expected bytes; botocore's parsers (1.43.11 for JSON,
+//! 1.29.165 for Query) read the same values from both protocols. To update it after an intended change, set
+//! `WIRE_TRANSCRIPT` to the path to write.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
@@ -259,7 +260,7 @@ fn of_tasks() -> Answers {
     ]
 }
 
-/// In the order of their names, which is that of the transcript.
+/// Sorted by name, like the transcript.
 fn responses() -> Answers {
     let mut all = [of_messages(), of_queues(), of_tasks()].concat();
     all.sort_by_key(|(action, _)| *action);
@@ -267,7 +268,7 @@ fn responses() -> Answers {
 }
 
 #[test]
-fn answers_are_those_that_botocore_read() {
+fn responses_match_the_transcript_verified_with_botocore() {
     let mut transcript = String::new();
     for (action, response) in responses() {
         for protocol in [Protocol::Json10, Protocol::Query] {
@@ -298,7 +299,7 @@ fn query_json(response: &sqs::Response) -> serde_json::Value {
 }
 
 #[test]
-fn the_query_protocol_answers_in_json_too() {
+fn query_responses_can_be_encoded_as_json() {
     for (action, response) in responses() {
         let root = format!("{action}Response");
         let document = query_json(&response);
@@ -323,7 +324,7 @@ fn the_query_protocol_answers_in_json_too() {
         next_token: None,
     });
     for (response, expected) in [
-        // These two are AWS's own answers, as who calls SQS through its API Gateway gets them.
+        // These two are AWS's own responses, as clients receive them when they call SQS through API Gateway.
         (
             sqs::Response::SendMessage(sent),
             json!({"SendMessageResponse": {
@@ -360,7 +361,7 @@ fn the_query_protocol_answers_in_json_too() {
 }
 
 #[test]
-fn json_11_is_answered_in_kind() {
+fn json_1_1_response_has_the_json_1_1_content_type() {
     let encoded = sqs::Response::PurgeQueue(Empty {}).encode(Protocol::Json11, REQUEST_ID);
     assert_eq!(encoded.content_type, "application/x-amz-json-1.1");
 }
@@ -370,7 +371,7 @@ fn encoded(error: &AwsError, protocol: Protocol) -> Encoded {
 }
 
 #[test]
-fn errors_say_it_in_each_protocol() {
+fn errors_are_encoded_in_each_protocol() {
     let error = AwsError::from(SqsError::queue_does_not_exist());
     let json = encoded(&error, Protocol::QueryJson);
     assert_eq!(
@@ -415,7 +416,7 @@ fn errors_say_it_in_each_protocol() {
 }
 
 #[test]
-fn every_code_has_its_status() {
+fn every_error_code_has_the_expected_http_status() {
     for kind in SqsErrorKind::ALL {
         let error = AwsError::from(SqsError::new(*kind, "m"));
         assert_eq!(error.fault, Fault::Sender);
@@ -485,7 +486,7 @@ fn every_code_has_its_status() {
     }
 }
 
-/// How somebody is answered who is signed for a service.
+/// The response to a request that is signed for `service`.
 fn answered_to(method: Method, uri: &'static str, service: &str) -> (u16, &'static str, String) {
     let value = format!(
         "AWS4-HMAC-SHA256 Credential=any/20260101/eu-west-3/{service}/aws4_request, SignedHeaders=host, Signature=00"
@@ -503,7 +504,7 @@ fn answered_to(method: Method, uri: &'static str, service: &str) -> (u16, &'stat
 }
 
 #[test]
-fn clients_of_absent_services_read_why_in_their_own_form() {
+fn unsupported_service_error_uses_the_protocol_of_that_service() {
     for (method, uri, service, status, content_type) in [
         (
             Method::GET,
@@ -519,7 +520,7 @@ fn clients_of_absent_services_read_why_in_their_own_form() {
             400,
             "application/json",
         ),
-        // A path as Lambda has them.
+        // A REST path in the style of Lambda's.
         (
             Method::GET,
             "/2015-02-01/file-systems",
@@ -553,7 +554,7 @@ fn clients_of_absent_services_read_why_in_their_own_form() {
 }
 
 #[test]
-fn who_wants_a_service_of_another_server_is_told_how() {
+fn unsupported_service_error_explains_how_to_set_the_endpoint() {
     let said = |method: Method, uri: &'static str, header: &'static str, value: &'static str| {
         let header = (
             HeaderName::from_static(header),

@@ -1,4 +1,4 @@
-//! How long one SendMessage and one answer take here. Prints; asserts nothing about time.
+//! Prints the time to decode one SendMessage and to encode one response. It asserts nothing about timing.
 //!
 //! `cargo test --release -p levada-gateway --test integration codecs::speed -- --ignored --nocapture`
 #![allow(clippy::print_stdout)]
@@ -35,7 +35,7 @@ fn measure(name: &str, mut work: impl FnMut()) {
 
 #[test]
 #[ignore = "prints a measurement"]
-fn one_message_of_1_kib() {
+fn print_codec_timings_for_a_1_kib_message() {
     let text = "The quick brown fox jumps over the lazy dog. ".repeat(23)[..1_024].to_owned();
     let json = serde_json::json!({"QueueUrl": "http://localhost:4566/000000000000/q", "MessageBody": text});
     let body = Bytes::from(json.to_string());

@@ -1,11 +1,11 @@
-//! Whatever a stranger sends gets an answer of AWS's or a closed connection, in bounded memory and time.
+//! Any invalid input gets an AWS error response or a closed connection, in bounded memory and time.
 
 use levada_gateway::limits;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::front::support::{Client, Front, json_call, query_call};
 
-/// What is sent, the status, and what the answer's code or body must hold.
+/// Each case has a request, the expected status, and text that the response's code or body must contain.
 fn refusals() -> Vec<(&'static str, String, u16, &'static str)> {
     let url = "http://here:1/000000000000/q";
     let target = |target: &str, body: &str| {
@@ -41,7 +41,7 @@ fn refusals() -> Vec<(&'static str, String, u16, &'static str)> {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_refused_in_the_callers_protocol() {
+async fn invalid_requests_are_rejected_in_the_callers_protocol() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
     for (what, request, status, words) in refusals() {
@@ -69,7 +69,7 @@ async fn what_is_wrong_is_refused_in_the_callers_protocol() {
 }
 
 #[tokio::test]
-async fn before_there_is_a_node_calls_are_answered_503() {
+async fn calls_return_503_until_the_node_has_started() {
     let front = Front::alone().await;
     let answer = front.connect().await.call("ListQueues", "{}").await;
     assert_eq!(answer.status, 503);
@@ -84,7 +84,7 @@ async fn before_there_is_a_node_calls_are_answered_503() {
 }
 
 #[tokio::test]
-async fn a_head_that_is_too_long_is_answered_431() {
+async fn oversized_request_head_returns_431() {
     let front = Front::alone().await;
     let mut bombs = vec![
         format!(
@@ -102,7 +102,7 @@ async fn a_head_that_is_too_long_is_answered_431() {
     ));
     for bomb in bombs {
         let mut client = front.connect().await;
-        // The port may close before all of it is sent.
+        // The server may close the connection before all of it is sent.
         let _ = client.stream.write_all(bomb.as_bytes()).await;
         let answer = client.answer().await;
         assert!(answer.is_none_or(|answer| matches!(answer.status, 414 | 431)));
@@ -114,7 +114,7 @@ async fn a_head_that_is_too_long_is_answered_431() {
 }
 
 #[tokio::test]
-async fn what_is_no_request_is_answered_before_the_connection_ends() {
+async fn malformed_http_gets_an_error_response_before_the_connection_closes() {
     let front = Front::alone().await;
     let too_many = format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(150));
     for (what, bytes, status) in [
@@ -137,20 +137,20 @@ async fn what_is_no_request_is_answered_before_the_connection_ends() {
 }
 
 #[tokio::test]
-async fn an_answer_does_not_wait_for_the_rest_of_the_next_request() {
+async fn response_does_not_wait_for_an_incomplete_next_request() {
     let front = Front::alone().await;
     let request = json_call("ListQueues", "{}");
-    // Some clients end a body with a line break that belongs to nothing.
+    // Some clients send a stray line break after the body.
     for rest in ["\r\n", &request[..20]] {
         let mut client = front.connect().await;
         let asked = client.exchange(format!("{request}{rest}"));
         let answer = tokio::time::timeout(std::time::Duration::from_secs(10), asked).await;
-        assert_eq!(answer.expect("an answer").status, 503, "{rest:?}");
+        assert_eq!(answer.expect("a response").status, 503, "{rest:?}");
     }
 }
 
 #[tokio::test]
-async fn a_body_that_says_it_is_too_long_is_not_read() {
+async fn body_with_an_oversized_content_length_is_not_read() {
     let front = Front::alone().await;
     let mut client = front.connect().await;
     let length = 100 * 1024 * 1024;
@@ -168,7 +168,7 @@ async fn a_body_that_says_it_is_too_long_is_not_read() {
 }
 
 #[tokio::test]
-async fn a_chunked_body_is_cut_off_where_it_is_too_long() {
+async fn chunked_body_is_rejected_at_the_size_limit() {
     let front = Front::alone().await;
     let mut client = front.connect().await;
     client
@@ -179,13 +179,13 @@ async fn a_chunked_body_is_cut_off_where_it_is_too_long() {
     while sent < 100 * 1024 * 1024 && client.stream.write_all(chunk.as_bytes()).await.is_ok() {
         sent += 0x10000;
     }
-    assert!(sent < 64 * 1024 * 1024, "{sent} bytes were taken");
+    assert!(sent < 64 * 1024 * 1024, "{sent} bytes were accepted");
     let answer = client.answer().await;
     assert!(answer.is_none_or(|answer| answer.status == 413));
 }
 
 #[tokio::test]
-async fn a_body_that_breaks_off_harms_nobody() {
+async fn truncated_body_does_not_affect_other_clients() {
     let front = Front::alone().await;
     for _ in 0..3 {
         let mut client = front.connect().await;
@@ -207,13 +207,13 @@ async fn a_body_that_breaks_off_harms_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_dribbles_is_given_up() {
+async fn slow_body_times_out() {
     let front = Front::alone().await;
     let mut client = front.connect().await;
     client
         .send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 50\r\n\r\nAction=")
         .await;
-    // Nothing more comes, and the paused clock goes on to the next time that anybody waits for.
+    // No more data is sent, so the paused clock advances to the next timer.
     let begun = tokio::time::Instant::now();
     let answer = client.answer().await.unwrap();
     assert!(begun.elapsed() >= limits::BODY_READ_MAX);
@@ -226,7 +226,7 @@ async fn a_body_that_dribbles_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_body_of_eight_mebibytes_in_pieces_is_read() {
+async fn body_of_several_mebibytes_is_read_completely() {
     let front = Front::alone().await;
     let mut client = front.connect().await;
     let body = format!(
@@ -236,12 +236,12 @@ async fn a_body_of_eight_mebibytes_in_pieces_is_read() {
     let answer = client.call("SendMessage", &body).await;
     assert_eq!(
         answer.status, 503,
-        "read, and then there is no node: {answer:?}"
+        "the body is read, and 503 means no node: {answer:?}"
     );
 }
 
 #[tokio::test]
-async fn what_is_not_http_is_turned_away() {
+async fn non_http_traffic_is_rejected() {
     let front = Front::alone().await;
     for bytes in [
         &b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc"[..],
@@ -261,7 +261,7 @@ async fn what_is_not_http_is_turned_away() {
 }
 
 #[tokio::test]
-async fn pages_are_served_beside_the_calls() {
+async fn admin_pages_are_served_on_the_api_port() {
     let front = Front::alone().await;
     let mut client: Client = front.connect().await;
     for (path, status, words) in [

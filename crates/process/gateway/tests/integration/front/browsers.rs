@@ -1,4 +1,4 @@
-//! Pages in browsers: those of foreign sites, those that the operator named, and the one that is here.
+//! Requests from browsers: foreign origins, configured origins, and the welcome page.
 
 use crate::front::support::{Answer, Front};
 
@@ -13,7 +13,7 @@ async fn ask(front: &Front, method: &str, target: &str, headers: &str, body: &st
 }
 
 #[tokio::test]
-async fn a_foreign_site_is_refused_and_a_named_one_is_shown_its_answer() {
+async fn foreign_origin_is_rejected_and_configured_origin_gets_cors_headers() {
     let front = Front::alone().await;
     let evil = "Origin: https://evil.example\r\nSec-Fetch-Site: cross-site\r\n";
     let refused = ask(&front, "POST", "/", evil, CALL).await;
@@ -39,7 +39,7 @@ async fn a_foreign_site_is_refused_and_a_named_one_is_shown_its_answer() {
 }
 
 #[tokio::test]
-async fn a_browser_that_asks_first_is_told() {
+async fn cors_preflight_gets_a_response() {
     let front = Front::alone().await;
     let asks = "Access-Control-Request-Method: POST\r\nAccess-Control-Request-Headers: authorization,x-amz-target\r\n";
     let named = format!("Origin: https://app.example\r\n{asks}");
@@ -67,7 +67,7 @@ async fn a_browser_that_asks_first_is_told() {
 }
 
 #[tokio::test]
-async fn who_opens_the_endpoint_sees_what_it_is() {
+async fn browser_at_the_root_path_gets_the_welcome_page() {
     let front = Front::alone().await;
     let page = ask(&front, "GET", "/", "Accept: text/html,*/*;q=0.8\r\n", "").await;
     assert_eq!(
@@ -82,7 +82,7 @@ async fn who_opens_the_endpoint_sees_what_it_is() {
         assert!(page.body.contains(words), "{words}");
     }
     assert!(!page.body.contains('{') || !page.body.contains("{endpoint}"));
-    // A program asks as ever.
+    // A non-browser client does not get the page.
     let program = ask(&front, "GET", "/", "Accept: */*\r\n", "").await;
     assert_eq!(
         (program.status, &*program.body),

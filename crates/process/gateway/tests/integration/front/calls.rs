@@ -1,12 +1,12 @@
-//! Calls through a node. The suites of clients under tests/ go through every action; here is what they
-//! cannot see: headers, hosts, both protocols on one connection.
+//! Calls to a real node. The client suites under tests/ cover every action; these tests cover what they cannot see:
+//! headers, hosts, and both protocols on one connection.
 
 use serde_json::json;
 
 use crate::front::support::{Front, json_call, query_call};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_goes_through_both_protocols() {
+async fn json_and_query_calls_work_on_one_connection() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
     let created = client.call("CreateQueue", r#"{"QueueName":"q"}"#).await;
@@ -70,7 +70,7 @@ async fn a_message_goes_through_both_protocols() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_may_be_sent_before_answers_come() {
+async fn pipelined_requests_are_served() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
     client.call("CreateQueue", r#"{"QueueName":"q"}"#).await;
@@ -85,7 +85,7 @@ async fn requests_may_be_sent_before_answers_come() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_fails_entry_by_entry() {
+async fn batch_reports_failures_per_entry() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
     let created = client.call("CreateQueue", r#"{"QueueName":"q"}"#).await;
@@ -135,7 +135,7 @@ async fn a_batch_fails_entry_by_entry() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_queue_of_another_account_is_closed() {
+async fn access_to_a_queue_of_another_account_is_denied() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
     client.call("CreateQueue", r#"{"QueueName":"q"}"#).await;

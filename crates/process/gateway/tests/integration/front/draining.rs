@@ -1,11 +1,11 @@
-//! The end of a port: parked polls are answered, requests finish, connections close.
+//! Graceful shutdown: long polls return, requests finish, and connections close.
 
 use std::time::Duration;
 
 use crate::front::support::{Client, Front};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn parked_polls_end_with_an_empty_answer() {
+async fn shutdown_ends_long_polls_with_an_empty_response() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
     client.call("CreateQueue", r#"{"QueueName":"q"}"#).await;
@@ -19,7 +19,7 @@ async fn parked_polls_end_with_an_empty_answer() {
             )
             .await
     });
-    // The poll is under way once its connection is the second and it has not been answered.
+    // The poll is in flight once the second connection is open and has no response.
     while front.metrics.connections() < 2 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -32,12 +32,12 @@ async fn parked_polls_end_with_an_empty_answer() {
     );
     assert!(
         tokio::net::TcpStream::connect(address).await.is_err(),
-        "nobody listens"
+        "the port is closed"
     );
 }
 
 #[tokio::test]
-async fn who_does_not_finish_is_cut_off() {
+async fn shutdown_closes_a_connection_with_an_incomplete_request() {
     let front = Front::alone().await;
     let mut client = front.connect().await;
     client

@@ -10,10 +10,10 @@ use tokio::net::TcpStream;
 
 use crate::front::support::{Front, STATUS_BYTES};
 
-/// What a client takes of an answer that it does not read.
+/// The flow-control window: the bytes that a client accepts without reading the response.
 const WINDOW_BYTES: u32 = 65_535;
 
-/// A connection, which ends with its last sender.
+/// Opens a connection, which closes when its last sender is dropped.
 async fn connect(front: &Front) -> SendRequest<Full<Bytes>> {
     let address = front.listening.local_address();
     let stream = TokioIo::new(TcpStream::connect(address).await.unwrap());
@@ -25,7 +25,7 @@ async fn connect(front: &Front) -> SendRequest<Full<Bytes>> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_is_not_taken_ends_and_the_connection_goes_on() {
+async fn unread_response_is_reset_and_the_connection_stays_usable() {
     let front = Front::alone().await;
     let mut sender = connect(&front).await;
     let get = |path: &str| {
@@ -48,7 +48,7 @@ async fn an_answer_that_is_not_taken_ends_and_the_connection_goes_on() {
 }
 
 #[tokio::test]
-async fn a_client_may_speak_http2_at_once() {
+async fn http2_with_prior_knowledge_is_accepted() {
     let front = Front::alone().await;
     let mut sender = connect(&front).await;
     let request = |path: &str, body: &'static str| {
@@ -57,7 +57,7 @@ async fn a_client_may_speak_http2_at_once() {
             .body(Full::new(Bytes::from_static(body.as_bytes())))
             .unwrap()
     };
-    // Several at once on one connection.
+    // Several concurrent requests on one connection.
     let answers: Vec<_> = (0..8)
         .map(|_| sender.send_request(request("/", "{}")))
         .collect();

@@ -1,4 +1,4 @@
-//! The front through real sockets: what strangers send, what clients send, and the end.
+//! Tests of the gateway through real sockets: invalid input, normal calls and shutdown.
 
 mod bad_input;
 mod browsers;

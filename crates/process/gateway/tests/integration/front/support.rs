@@ -1,4 +1,4 @@
-//! A gateway on a free port, with a single node behind it or with none, and a client that sends bytes.
+//! A gateway on a free port, with or without a node behind it, and a raw HTTP client.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// Of the page of status.
+/// The size of the fake status page.
 pub(crate) const STATUS_BYTES: usize = 300_000;
 
-/// Pages without a server.
+/// A fake of the server's admin interface.
 struct Pages;
 
 impl Admin for Pages {
@@ -28,7 +28,7 @@ impl Admin for Pages {
     fn metrics(&self) -> String {
         "levada_ready 0\n".into()
     }
-    /// Longer than what fits into the window of an HTTP/2 stream.
+    /// Returns a page that exceeds the flow-control window of an HTTP/2 stream.
     fn status(&self) -> String {
         format!("{{}}{}", " ".repeat(STATUS_BYTES - 2))
     }
@@ -42,7 +42,7 @@ impl Admin for Pages {
     }
 }
 
-/// An open port.
+/// A listening gateway.
 pub(crate) struct Front {
     pub(crate) listening: Listening,
     pub(crate) metrics: Arc<RequestMetrics>,
@@ -50,7 +50,7 @@ pub(crate) struct Front {
 }
 
 impl Front {
-    /// Without a node: what needs one is answered 503.
+    /// Starts a gateway without a node. Calls that need one return 503.
     pub(crate) async fn alone() -> Self {
         let (listening, metrics, _) = open();
         Self {
@@ -60,7 +60,7 @@ impl Front {
         }
     }
 
-    /// With a single node on an empty directory.
+    /// Starts a gateway with a single node on an empty directory.
     pub(crate) async fn with_node() -> Self {
         let (listening, metrics, gateway) = open();
         let dir = tempfile::tempdir().unwrap();
@@ -99,7 +99,7 @@ impl Front {
         Client::connect(self.listening.local_address()).await
     }
 
-    /// Ends the node in good order, so that its directory can go.
+    /// Shuts the node down cleanly, so that its directory can be removed.
     pub(crate) async fn end(self) {
         if let Some((node, _dir)) = self.node {
             node.shutdown().await;
@@ -129,13 +129,13 @@ fn open() -> (Listening, Arc<RequestMetrics>, Arc<Gateway>) {
     (listening, metrics, gateway)
 }
 
-/// A connection.
+/// A raw HTTP/1.1 connection.
 pub(crate) struct Client {
     pub(crate) stream: TcpStream,
     buffer: Vec<u8>,
 }
 
-/// An answer.
+/// A parsed HTTP response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -169,13 +169,13 @@ impl Client {
         self.stream.write_all(bytes.as_ref()).await.unwrap();
     }
 
-    /// The next answer; `None` if the connection ends first.
+    /// Reads the next response. Returns `None` if the connection closes first.
     pub(crate) async fn answer(&mut self) -> Option<Answer> {
         loop {
             if let Some(answer) = self.parse() {
                 return Some(answer);
             }
-            // A reset is as good as an end: what was sent and not read makes one.
+            // A reset counts as a close: the server causes one by closing with unread data.
             match self.stream.read_buf(&mut self.buffer).await {
                 Ok(0) | Err(_) => return None,
                 Ok(_) => {}
@@ -183,7 +183,7 @@ impl Client {
         }
     }
 
-    /// The next answer, which has no body whatever its length says.
+    /// Reads the next response without a body, whatever its `Content-Length`.
     pub(crate) async fn head(&mut self) -> Answer {
         let end = loop {
             if let Some(end) = self.buffer.windows(4).position(|w| w == b"\r\n\r\n") {
@@ -220,7 +220,7 @@ impl Client {
         Some(answer)
     }
 
-    /// Sends a request and reads its answer.
+    /// Sends a request and reads its response.
     pub(crate) async fn exchange(&mut self, bytes: impl AsRef<[u8]>) -> Answer {
         self.send(bytes).await;
         self.answer().await.expect("the connection ended")
@@ -232,7 +232,7 @@ impl Client {
     }
 }
 
-/// A request in JSON.
+/// Encodes a request in the JSON protocol.
 pub(crate) fn json_call(action: &str, body: &str) -> String {
     let length = body.len();
     format!(
@@ -240,7 +240,7 @@ pub(crate) fn json_call(action: &str, body: &str) -> String {
     )
 }
 
-/// A request by form.
+/// Encodes a request in the Query protocol.
 pub(crate) fn query_call(body: &str) -> String {
     let length = body.len();
     format!(

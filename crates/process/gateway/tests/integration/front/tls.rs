@@ -1,4 +1,4 @@
-//! TLS on a port of its own: the protocol that is agreed on, and clients that say nothing.
+//! The TLS port: protocol negotiation, and silent clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::front::support::Front;
 
-/// A front that also listens for TLS, and a certificate to trust.
+/// A gateway that also listens for TLS, and the certificate to trust.
 struct Secured {
     front: Front,
     address: SocketAddr,
@@ -61,7 +61,7 @@ impl Secured {
     }
 }
 
-/// The body of a refusal, by HTTP/2 over what is connected already.
+/// Sends an invalid request by HTTP/2 over an open stream, and returns the body of the error response.
 async fn ask_by_http2(stream: TlsStream<TcpStream>) -> String {
     let (mut sender, connection) = hyper::client::conn::http2::handshake::<_, _, Full<Bytes>>(
         TokioExecutor::new(),
@@ -82,7 +82,7 @@ async fn ask_by_http2(stream: TlsStream<TcpStream>) -> String {
 }
 
 #[tokio::test]
-async fn the_protocol_is_agreed_on_or_found_out() {
+async fn http_version_is_negotiated_by_alpn_or_detected() {
     let secured = Secured::open().await;
     for (offered, agreed) in [
         (&[b"h2".as_slice(), b"http/1.1"][..], Some(b"h2".as_slice())),
@@ -91,7 +91,7 @@ async fn the_protocol_is_agreed_on_or_found_out() {
     ] {
         let stream = secured.connect(offered).await.unwrap();
         assert_eq!(stream.get_ref().1.alpn_protocol(), agreed);
-        // Older clients speak HTTP/2 over TLS without having asked for it.
+        // Older clients use HTTP/2 over TLS without ALPN.
         if agreed != Some(b"http/1.1") {
             let said = ask_by_http2(stream).await;
             assert!(said.contains("UnknownOperationException"), "{said}");
@@ -101,7 +101,7 @@ async fn the_protocol_is_agreed_on_or_found_out() {
 }
 
 #[tokio::test]
-async fn plain_text_on_the_port_of_tls_is_a_failed_handshake() {
+async fn plaintext_on_the_tls_port_counts_as_a_failed_handshake() {
     let secured = Secured::open().await;
     let mut stream = TcpStream::connect(secured.address).await.unwrap();
     tokio::io::AsyncWriteExt::write_all(
@@ -117,7 +117,7 @@ async fn plain_text_on_the_port_of_tls_is_a_failed_handshake() {
 }
 
 #[tokio::test]
-async fn who_says_nothing_holds_up_nobody_and_is_let_go() {
+async fn silent_clients_time_out_without_blocking_others() {
     let secured = Secured::open().await;
     let mut silent = Vec::new();
     for _ in 0..200 {
@@ -126,7 +126,7 @@ async fn who_says_nothing_holds_up_nobody_and_is_let_go() {
     let asked = async { ask_by_http2(secured.connect(&[b"h2"]).await.unwrap()).await };
     let said = tokio::time::timeout(Duration::from_secs(5), asked).await;
     assert!(said.unwrap().contains("UnknownOperationException"));
-    // They end within the time of a handshake.
+    // They are closed within the handshake timeout.
     for mut stream in silent {
         assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
     }
@@ -134,10 +134,10 @@ async fn who_says_nothing_holds_up_nobody_and_is_let_go() {
 }
 
 #[tokio::test]
-async fn the_end_does_not_wait_for_who_says_nothing() {
+async fn shutdown_does_not_wait_for_a_silent_client() {
     let secured = Secured::open().await;
     let mut silent = TcpStream::connect(secured.address).await.unwrap();
-    // Accepted before it, in the order of the queue.
+    // Connections are accepted in order, so the silent one is accepted before this one.
     secured.connect(&[b"h2"]).await.unwrap();
     let begun = std::time::Instant::now();
     secured.front.listening.stop(Duration::from_secs(60)).await;

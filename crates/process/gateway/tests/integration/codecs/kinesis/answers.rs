@@ -1,8 +1,8 @@
-//! Answers and frames, byte for byte as the SDKs have read them.
+//! Kinesis responses and event stream frames, compared byte for byte with a transcript that the SDKs have parsed.
 //!
-//! `tests/data/kinesis/answers.txt` was written by this test (`WIRE_TRANSCRIPT=<file>`), and then, before
-//! sequence numbers had 56 digits, every line in JSON was read by botocore 1.44.8, every line in CBOR by the AWS SDK for Java 2.31.78, but for
-//! three of actions that it does not know, and every frame by botocore's decoder of event streams.
+//! This test wrote `tests/data/kinesis/answers.txt` (`WIRE_TRANSCRIPT=<file>`). Before sequence numbers had 56 digits,
+//! botocore 1.44.8 parsed every JSON line and every frame, and the AWS SDK for Java 2.31.78 parsed every CBOR line,
+//! except for three actions that it does not know.
 
 use levada_kinesis::codec::*;
 use levada_types::Timestamp;
@@ -375,7 +375,7 @@ fn frames(protocol: Protocol) -> String {
 }
 
 #[test]
-fn answers_are_those_that_the_sdks_read() {
+fn responses_match_the_transcript_verified_with_the_sdks() {
     let mut transcript = String::new();
     for protocol in [Protocol::Json11, Protocol::Cbor11] {
         for (action, response) in [of_records(), of_streams(), of_the_rest()].concat() {
@@ -401,7 +401,7 @@ fn answers_are_those_that_the_sdks_read() {
 }
 
 #[test]
-fn every_exception_has_its_status() {
+fn every_exception_has_the_expected_http_status() {
     for kind in KinesisErrorKind::ALL {
         let error = AwsError::from(KinesisError::new(*kind, "m"));
         let (status, fault) = match kind {

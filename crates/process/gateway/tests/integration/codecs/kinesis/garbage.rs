@@ -1,4 +1,4 @@
-//! Whatever bytes come, a request is decoded or refused, and its depth and sizes are bounded.
+//! Arbitrary bytes are either decoded or rejected, with bounded depth and sizes.
 
 use levada_kinesis::codec::Action;
 use levada_wire::protocol::cbor::DEPTH_MAX;
@@ -35,7 +35,7 @@ fn good_bodies() -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
-fn a_body_that_is_cut_off_is_refused() {
+fn truncated_body_is_rejected() {
     for (action, body) in good_bodies() {
         for len in 0..body.len() {
             let cut = incoming(&action, CBOR, body[..len].to_vec());
@@ -48,8 +48,8 @@ fn a_body_that_is_cut_off_is_refused() {
 }
 
 #[test]
-fn depth_is_bounded() {
-    // {"x": [[[...]]]}, within the bound and beyond, also far beyond.
+fn nesting_depth_is_limited() {
+    // {"x": [[[...]]]}, within the limit, beyond it and far beyond it.
     let nested = |depth: usize| {
         let mut body = unhex("a16178");
         body.extend(std::iter::repeat_n(0x81, depth - 1));
@@ -71,7 +71,7 @@ fn depth_is_bounded() {
 }
 
 #[test]
-fn a_length_that_is_a_lie_takes_no_memory() {
+fn oversized_length_prefix_allocates_no_memory() {
     for claim in [
         "5b7fffffffffffffff",
         "7b7fffffffffffffff",
@@ -118,7 +118,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_body_never_panics(
+    fn mutated_body_never_panics(
         which in any::<prop::sample::Index>(),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),

@@ -1,7 +1,7 @@
-//! Kinesis on the wire: requests as the SDKs write them, what is said against them, and answers.
+//! The Kinesis codec: requests as the SDKs write them, validation errors, and responses.
 //!
-//! `tests/data/kinesis/requests.json` holds what the SDKs' own serializers made of the same parameters:
-//! `json` by botocore 1.44.8, `cbor` (in hex) by the AWS SDK for Java 2.31.78.
+//! `tests/data/kinesis/requests.json` has the SDKs' serializations of the same parameters: `json` from botocore 1.44.8,
+//! and `cbor` (in hex) from the AWS SDK for Java 2.31.78.
 
 mod answers;
 mod garbage;
@@ -41,7 +41,7 @@ fn request(incoming: Incoming) -> kinesis::Request {
     }
 }
 
-/// What is said against a request with this body.
+/// The validation result of a request with this body, as text.
 fn said(action: &str, body: &Value) -> String {
     request(incoming(action, JSON, body.to_string()))
         .validate()

@@ -1,4 +1,4 @@
-//! Requests in JSON and CBOR, and everything that is not a request.
+//! Decoding of Kinesis requests in JSON and CBOR, and of malformed input.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ fn cases() -> Vec<Value> {
 }
 
 #[test]
-fn both_protocols_say_the_same() {
+fn json_and_cbor_decode_to_the_same_request() {
     let mut seen = BTreeSet::new();
     for case in cases() {
         let action = case["action"].as_str().unwrap();
@@ -47,7 +47,7 @@ fn both_protocols_say_the_same() {
 }
 
 #[test]
-fn bytes_come_in_base64_with_and_without_padding() {
+fn base64_is_accepted_with_and_without_padding() {
     for (text, bytes) in [
         ("", "".as_bytes()),
         ("AAECAw==", &[0, 1, 2, 3]),
@@ -64,12 +64,12 @@ fn bytes_come_in_base64_with_and_without_padding() {
 }
 
 #[test]
-fn decoded_records_are_whole() {
+fn decoded_records_have_all_their_members() {
     let cases = cases();
     let find = |action: &str| cases.iter().find(|c| c["action"] == action).unwrap();
     let cbor = unhex(find("PutRecord")["cbor"].as_str().unwrap());
     let Request::PutRecord(put) = request(incoming("PutRecord", CBOR, cbor)) else {
-        panic!("another action")
+        panic!("wrong action")
     };
     assert_eq!(&put.data.as_ref().unwrap().0[..], b"\0\x01\xfe\xff");
     assert_eq!(put.partition_key.as_deref(), Some("key-é"));
@@ -78,7 +78,7 @@ fn decoded_records_are_whole() {
     assert_eq!(put.stream_name.as_deref(), Some("orders"));
     let body = find("PutRecords")["json"].as_str().unwrap().to_owned();
     let Request::PutRecords(put) = request(incoming("PutRecords", JSON, body)) else {
-        panic!("another action")
+        panic!("wrong action")
     };
     let records = put.records.as_deref().unwrap();
     assert_eq!(records.len(), 2);
@@ -86,7 +86,7 @@ fn decoded_records_are_whole() {
     assert_eq!(put.stream_arn.as_deref(), Some(STREAM));
 }
 
-/// The time from which an iterator is asked for.
+/// The timestamp of a decoded `GetShardIterator` request.
 fn iterator_at(content_type: &'static str, body: Vec<u8>) -> EpochTime {
     match request(incoming("GetShardIterator", content_type, body)) {
         Request::GetShardIterator(request) => match request.position() {
@@ -141,7 +141,7 @@ fn times_are_seconds_in_json_and_milliseconds_in_cbor() {
 }
 
 #[test]
-fn cbor_of_unknown_length_is_read() {
+fn indefinite_length_cbor_is_decoded() {
     // {_ "Records": [_ {_ "Data": (_ h'01', h'0203'), "Unknown": 1(2), "PartitionKey": (_ "a", "b")}]}
     let body = format!(
         "bf67{}9fbf64{}5f41014202 03ff67{}c1026c{}7f61616162ffffffff",
@@ -152,16 +152,16 @@ fn cbor_of_unknown_length_is_read() {
     )
     .replace(' ', "");
     let Request::PutRecords(put) = request(incoming("PutRecords", CBOR, unhex(&body))) else {
-        panic!("another action")
+        panic!("wrong action")
     };
     let record = &put.records.unwrap()[0];
     assert_eq!(&record.data.as_ref().unwrap().0[..], b"\x01\x02\x03");
     assert_eq!(record.partition_key.as_deref(), Some("ab"));
-    // null and undefined are absence.
+    // `null` and `undefined` count as absent.
     let body = format!("a2685265636f726473f66a{}f7", super::hex(b"StreamName"));
     let body = body.replace("68526563", "67526563");
     let Request::PutRecords(put) = request(incoming("PutRecords", CBOR, unhex(&body))) else {
-        panic!("another action")
+        panic!("wrong action")
     };
     assert_eq!((put.records, put.stream_name), (None, None));
 }
@@ -179,7 +179,7 @@ fn streams_are_found_by_name_and_arn() {
         Some(Ok("orders".to_owned()))
     );
     assert_eq!(by(json!({"NextToken": "t"})), None);
-    // As clients page that repeat what they asked for first.
+    // Some clients repeat their original parameters along with the page token.
     let paged = json!({"NextToken": "t", "StreamARN": STREAM});
     assert_eq!(by(paged), Some(Ok("orders".to_owned())));
     assert!(
@@ -190,13 +190,13 @@ fn streams_are_found_by_name_and_arn() {
 }
 
 #[test]
-fn positions_and_filters_are_typed() {
-    // A sequence number may come in the quotes in which a shell printed it.
+fn starting_positions_and_shard_filters_are_parsed() {
+    // A sequence number may still have the quotes with which a shell printed it.
     let start = json!({"Type": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": "\"4901\"\n"});
     let body = json!({ "StartingPosition": start });
     let subscribe = request(incoming("SubscribeToShard", JSON, body.to_string()));
     let Request::SubscribeToShard(subscribe) = subscribe else {
-        panic!("another action")
+        panic!("wrong action")
     };
     let after = Position::AfterSequenceNumber("4901");
     assert_eq!(subscribe.position().unwrap(), after);
@@ -204,7 +204,7 @@ fn positions_and_filters_are_typed() {
         let body = json!({"StreamName": "a", "ShardFilter": filter});
         let Request::ListShards(list) = request(incoming("ListShards", JSON, body.to_string()))
         else {
-            panic!("another action")
+            panic!("wrong action")
         };
         list
     };
@@ -226,7 +226,7 @@ fn positions_and_filters_are_typed() {
 }
 
 #[test]
-fn what_is_no_action_is_refused() {
+fn missing_or_unknown_action_is_rejected() {
     for action in ["Nothing", "listStreams", "", "ListStreams.x", "CreateCanal"] {
         for content_type in [JSON, CBOR] {
             let error = incoming(action, content_type, "{}").call.unwrap_err();
@@ -246,7 +246,7 @@ fn refused(action: &str, content_type: &'static str, body: Vec<u8>) -> String {
 }
 
 #[test]
-fn wrong_types_are_named_as_aws_names_them() {
+fn type_errors_have_the_same_messages_as_aws() {
     let map = "Start of structure or map found where not expected.";
     for (action, body, message) in [
         (

@@ -1,4 +1,4 @@
-//! What is said against requests, in AWS's words.
+//! Validation of Kinesis requests, with AWS's error messages.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,8 @@ fn check(action: &str, body: Value, expected: &str) {
     assert_eq!(said(action, &body), expected, "{action} {body}");
 }
 
-/// The message of a `ValidationException` with these violations; those of members that are not quoted begin with `at`.
+/// The message of a `ValidationException` with these violations. A violation whose value is not quoted starts with
+/// `at`.
 fn violations(parts: &[&str]) -> String {
     let errors = if parts.len() == 1 { "error" } else { "errors" };
     let parts: Vec<String> = parts.iter().map(|p| format!("Value {p}")).collect();
@@ -30,7 +31,7 @@ fn invalid(message: &str) -> String {
 }
 
 #[test]
-fn names() {
+fn stream_names_are_validated() {
     let pattern = format!("'a b' at 'streamName' {NAME}");
     check(
         "DescribeStream",
@@ -59,7 +60,7 @@ fn names() {
 }
 
 #[test]
-fn names_and_arns() {
+fn stream_names_and_arns_are_validated_together() {
     let neither = invalid("Either StreamName or StreamARN should be provided.");
     for action in [
         "DeleteStream",
@@ -94,7 +95,7 @@ fn names_and_arns() {
 }
 
 #[test]
-fn many_violations_are_told_at_once_and_ten_at_most() {
+fn up_to_ten_violations_are_reported_together() {
     let (kind, shard) = (
         format!("null at 'shardIteratorType' {NULL}"),
         format!("null at 'shardId' {NULL}"),
@@ -117,7 +118,7 @@ fn many_violations_are_told_at_once_and_ten_at_most() {
 }
 
 #[test]
-fn puts() {
+fn put_requests_are_validated() {
     let put = |key: &str, hash: &str| json!({"StreamName": "a", "Data": "", "PartitionKey": key, "ExplicitHashKey": hash});
     check("PutRecord", put("k", "0"), "ok");
     check(
@@ -134,7 +135,7 @@ fn puts() {
     );
     let pattern = r"'x' at 'explicitHashKey' failed to satisfy constraint: Member must satisfy regular expression pattern: ^(0|([1-9]\d{0,38}))$";
     check("PutRecord", put("k", "x"), &violations(&[pattern]));
-    // Whether it must have a key is for its stream to say.
+    // Whether a partition key is required depends on the stream.
     let data = format!("null at 'data' {NULL}");
     check(
         "PutRecord",
@@ -163,7 +164,7 @@ fn puts() {
 }
 
 #[test]
-fn records_have_10_mib() {
+fn records_are_limited_to_10_mib() {
     // 10,485,756 bytes in base64, and a key that fills the rest.
     let data = "A".repeat(13_981_008);
     let put =
@@ -185,7 +186,7 @@ fn records_have_10_mib() {
 }
 
 #[test]
-fn bounds_of_integers() {
+fn integers_are_range_checked() {
     for (action, member, path, least, most, rest) in [
         (
             "DescribeStream",
@@ -254,7 +255,7 @@ fn bounds_of_integers() {
 }
 
 #[test]
-fn values_of_closed_sets() {
+fn enum_values_are_validated() {
     let set = |value: &str, path: &str, set: &str| {
         let constraint = "failed to satisfy constraint: Member must satisfy enum value set:";
         violations(&[&format!("'{value}' at '{path}' {constraint} [{set}]")])
@@ -309,7 +310,7 @@ fn values_of_closed_sets() {
 }
 
 #[test]
-fn streams() {
+fn stream_management_requests_are_validated() {
     let make = |settings: Value| {
         let mut body = json!({"StreamName": "a"});
         let given = settings.as_object().unwrap().clone();
@@ -385,7 +386,7 @@ fn streams() {
 }
 
 #[test]
-fn positions() {
+fn starting_positions_are_validated() {
     let iterator = |kind: &str, number: Value, time: Value| json!({"StreamName": "a", "ShardId": "0", "ShardIteratorType": kind, "StartingSequenceNumber": number, "Timestamp": time});
     let rule = "Must either specify (1) AT_SEQUENCE_NUMBER or AFTER_SEQUENCE_NUMBER and StartingSequenceNumber or (2) TRIM_HORIZON or LATEST and no StartingSequenceNumber. Request specified";
     for kind in ["AT_SEQUENCE_NUMBER", "AFTER_SEQUENCE_NUMBER"] {
@@ -433,7 +434,7 @@ fn positions() {
 }
 
 #[test]
-fn pages_and_filters_of_shards() {
+fn list_shards_tokens_and_filters_are_validated() {
     let list = |body: Value, expected: &str| check("ListShards", body, expected);
     list(json!({"StreamName": "a"}), "ok");
     list(json!({"NextToken": "t", "MaxResults": 1}), "ok");
@@ -441,7 +442,7 @@ fn pages_and_filters_of_shards() {
         json!({}),
         &invalid("Either NextToken or StreamName should be provided."),
     );
-    // Whether the token is of that stream is said where the token can be read.
+    // Whether the token belongs to this stream is checked later, when it is decoded.
     list(json!({"NextToken": "t", "StreamName": "a"}), "ok");
     list(
         json!({"StreamName": "a", "ShardFilter": {"Type": "AT_LATEST"}}),
@@ -461,7 +462,7 @@ fn pages_and_filters_of_shards() {
 }
 
 #[test]
-fn consumers() {
+fn consumer_requests_are_validated() {
     let consumer = format!("{STREAM}/consumer/c:1700000000");
     for action in ["DescribeStreamConsumer", "DeregisterStreamConsumer"] {
         check(action, json!({"ConsumerARN": consumer}), "ok");
@@ -506,7 +507,7 @@ fn consumers() {
 }
 
 #[test]
-fn tags() {
+fn tags_are_validated() {
     let tag = |tags: Value| json!({"ResourceARN": STREAM, "Tags": tags});
     check("TagResource", tag(json!({"team": "é 1+-=._:/@%"})), "ok");
     let none = format!("'{{}}' at 'tags' {SHORT}");

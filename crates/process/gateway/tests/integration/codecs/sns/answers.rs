@@ -1,6 +1,5 @@
-//! Answers as bytes. `tests/data/sns/responses.txt` holds them; each was read back by botocore 1.44.8's own parser,
-//! which found all that was meant. With `WIRE_TRANSCRIPT` set, the test writes what it got to that path, for a change
-//! that is meant.
+//! Encoding of SNS responses. `tests/data/sns/responses.txt` has the expected bytes; botocore 1.44.8 parsed the
+//! intended values from each. To update it after an intended change, set `WIRE_TRANSCRIPT` to the path to write.
 
 use levada_sns::codec::{self as sns, *};
 use levada_sqs::codec::BatchResultErrorEntry;
@@ -189,7 +188,7 @@ fn of_phones() -> Vec<Response> {
 }
 
 #[test]
-fn answers_are_those_that_botocore_read() {
+fn responses_match_the_transcript_verified_with_botocore() {
     let all = [of_topics(), of_platforms(), of_phones()].concat();
     assert_eq!(all.len(), Action::ALL.len());
     let mut transcript = String::new();
@@ -231,7 +230,7 @@ fn json_has_lists_as_arrays_and_maps_as_objects() {
 }
 
 #[test]
-fn errors_are_those_of_awss_recordings() {
+fn errors_match_the_responses_recorded_from_aws() {
     let error = AwsError::from(SnsError::topic_does_not_exist());
     let encoded = encode_error(&error, Protocol::Query, &levada_sns::codec::API, REQUEST_ID);
     assert_eq!((encoded.status, encoded.query_error), (404, None));
@@ -253,7 +252,7 @@ fn every_error_of_the_model_has_its_code_and_status() {
     for error in &model {
         let code = error["code"].as_str().unwrap();
         let status = error["status"].as_u64().unwrap();
-        // Another word for the same, which more SDKs take as a reason to try again.
+        // An equivalent code, which more SDKs treat as retryable.
         let (code, status) = match code {
             "Throttled" => ("Throttling", 400),
             other => (other, status),
@@ -261,7 +260,7 @@ fn every_error_of_the_model_has_its_code_and_status() {
         let at = ours.iter().position(|have| *have == (code, status));
         ours.remove(at.unwrap_or_else(|| panic!("{code} {status}")));
     }
-    // The framework's, which is in no service's model.
+    // This error comes from AWS's service framework, and is in no service's model.
     assert_eq!(ours, [("ValidationError", 400)]);
     for kind in SnsErrorKind::ALL {
         let error = AwsError::from(SnsError::new(*kind, "m"));
@@ -271,7 +270,7 @@ fn every_error_of_the_model_has_its_code_and_status() {
 }
 
 #[test]
-fn names_of_actions_come_back() {
+fn action_names_round_trip() {
     for action in sns::Action::ALL {
         assert_eq!(sns::Action::from_name(action.name()), Some(*action));
     }

@@ -1,4 +1,4 @@
-//! Attributes of topics and subscriptions: what can be set, what is said of what cannot, and what is answered.
+//! Attributes of topics and subscriptions: valid values, error messages, and how they are returned.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ fn set_subscription(name: &str, value: &str) -> String {
 }
 
 #[test]
-fn topic_attributes_at_their_bounds_and_over() {
+fn topic_attributes_are_accepted_only_within_their_limits() {
     let role = "arn:aws:iam::000000000001:role/r";
     let hundred = "é".repeat(100);
     let policy = r#"{"Statement":{"Effect":"Allow","Action":"SNS:Publish"}}"#;
@@ -115,7 +115,7 @@ fn topic_attributes_at_their_bounds_and_over() {
             "{refused}"
         );
     }
-    // A key is looked at when it is used.
+    // A KMS key is checked only when it is used.
     for key in ["alias/aws/sns", "anything", ""] {
         assert_eq!(set(TOPIC, "KmsMasterKeyId", key), "ok");
     }
@@ -130,7 +130,7 @@ fn topic_attributes_at_their_bounds_and_over() {
 }
 
 #[test]
-fn topic_attributes_that_cannot_be_set() {
+fn unknown_and_immutable_topic_attributes_are_rejected() {
     let unknown = "InvalidParameter: Invalid parameter: AttributeName";
     for name in [
         "Owner",
@@ -177,7 +177,7 @@ fn changes(topic: &str, name: &str, value: &str) -> TopicAttributes {
 }
 
 #[test]
-fn a_topic_is_described_as_aws_recorded() {
+fn topic_description_matches_the_aws_recording() {
     let arn = TopicArn::parse(FIFO_TOPIC, "TopicArn").unwrap();
     let counts = SubscriptionCounts {
         confirmed: 2,
@@ -224,7 +224,7 @@ fn a_topic_is_described_as_aws_recorded() {
 }
 
 #[test]
-fn topic_attributes_come_and_go() {
+fn topic_attributes_can_be_set_and_removed() {
     let retries = r#"{"http":{"defaultHealthyRetryPolicy":{"minDelayTarget":5,"maxDelayTarget":6,"numRetries":1}}}"#;
     let mut now = topic(&[("DisplayName", "x"), ("KmsMasterKeyId", "k")]);
     now = now.with(&changes(TOPIC, "DeliveryPolicy", retries));
@@ -265,7 +265,7 @@ fn topic_attributes_come_and_go() {
 }
 
 #[test]
-fn a_topic_that_exists_is_compared() {
+fn requested_attributes_are_compared_with_an_existing_topic() {
     let existing = topic(&[("DisplayName", "x"), ("FifoTopic", "true")]);
     assert!(!topic(&[]).differs_from(&existing));
     assert!(!topic(&[("DisplayName", "x")]).differs_from(&existing));
@@ -275,7 +275,7 @@ fn a_topic_that_exists_is_compared() {
 }
 
 #[test]
-fn subscription_attributes_are_refused_as_aws_recorded() {
+fn invalid_subscription_attributes_get_the_errors_recorded_from_aws() {
     let invalid = "InvalidParameter: Invalid parameter: ";
     let among = format!("{invalid}Attributes Reason: ");
     assert_eq!(
@@ -324,7 +324,7 @@ fn subscription_attributes_are_refused_as_aws_recorded() {
 }
 
 #[test]
-fn subscription_attributes_that_can_be_set() {
+fn valid_subscription_attributes_are_accepted() {
     let dead = r#"{"deadLetterTargetArn":"arn:aws:sqs:us-east-1:000000000001:d"}"#;
     for (name, value) in [
         ("RawMessageDelivery", "true"),
@@ -377,7 +377,7 @@ fn subscription(attributes: &[(&str, &str)]) -> SubscriptionAttributes {
 }
 
 #[test]
-fn a_subscription_is_described_as_aws_recorded() {
+fn subscription_description_matches_the_aws_recording() {
     let arn = SubscriptionArn::parse(SUBSCRIPTION).unwrap();
     let described = |attributes: &[(&str, &str)], protocol, endpoint, confirmed| {
         let facts = SubscriptionFacts {
@@ -416,7 +416,7 @@ fn a_subscription_is_described_as_aws_recorded() {
     );
     assert_eq!(queue["ConfirmationWasAuthenticated"], "true");
     assert_eq!(queue["PendingConfirmation"], "false");
-    // Of who subscribed, which need not be the topic's account.
+    // The owner is the subscriber's account, which need not be the topic's.
     assert_eq!(queue["Owner"], "000000000002");
     assert_eq!(
         queue["SubscriptionPrincipal"],
@@ -451,7 +451,7 @@ fn a_subscription_is_described_as_aws_recorded() {
 }
 
 #[test]
-fn subscription_attributes_come_and_go() {
+fn subscription_attributes_can_be_set_and_removed() {
     let facts = SubscriptionFacts {
         protocol: SubscriptionProtocol::Sqs,
         endpoint: "arn:aws:sqs:us-east-1:000000000001:q.fifo",
@@ -471,7 +471,7 @@ fn subscription_attributes_come_and_go() {
     let mut now = subscription(&[]);
     now = now.with(&change("FilterPolicy", r#"{"a": ["b"]}"#).unwrap());
     assert_eq!(now.verbatim["FilterPolicy"], r#"{"a": ["b"]}"#);
-    // A filter says what it looks at.
+    // A filter policy always has a scope.
     assert_eq!(now.verbatim["FilterPolicyScope"], "MessageAttributes");
     now = now.with(&change("FilterPolicyScope", "MessageBody").unwrap());
     assert_eq!(

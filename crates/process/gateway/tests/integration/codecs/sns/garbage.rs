@@ -1,4 +1,4 @@
-//! Whatever form comes, a request is read or refused.
+//! Arbitrary forms are either decoded or rejected, without a panic.
 
 use levada_sns::codec::{Action, TopicFacts};
 use levada_wire::protocol::encode_error;
@@ -36,7 +36,7 @@ fn exercise(body: String) {
     }
 }
 
-/// Names that mean something somewhere, and some that do not.
+/// Known parameter name segments, and some unknown ones.
 fn segment() -> impl Strategy<Value = String> {
     prop_oneof![
         prop::sample::select(vec![
@@ -86,7 +86,7 @@ fn value() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn any_form_is_read_or_refused(
+    fn generated_forms_never_panic(
         action in prop::sample::select(Action::ALL),
         pairs in prop::collection::vec((prop::collection::vec(segment(), 1..6), value()), 0..12),
     ) {
@@ -99,7 +99,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_form_is_read_or_refused(
+    fn mutated_forms_never_panic(
         which in any::<prop::sample::Index>(), at in any::<prop::sample::Index>(), byte in any::<u8>(),
     ) {
         let all = recorded();
@@ -110,7 +110,7 @@ proptest! {
     }
 
     #[test]
-    fn a_form_of_any_bytes_is_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let mut body = b"Action=Publish&Version=2010-03-31&".to_vec();
         body.extend(bytes);
         let _ = post(body).call;

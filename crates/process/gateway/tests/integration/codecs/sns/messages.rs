@@ -1,4 +1,4 @@
-//! What is said against messages, alone and in batches, and which of it depends on the topic.
+//! Validation of published messages, singly and in batches, including the checks that depend on the topic.
 
 use levada_sns::codec::{Request, TopicFacts};
 
@@ -28,7 +28,7 @@ fn publish(members: &[(&str, &str)]) -> String {
     said("Publish", &all)
 }
 
-/// What is said when the topic is known.
+/// The validation result, including the checks against `topic`.
 fn against(topic: &TopicFacts, action: &str, members: &[(&str, &str)]) -> String {
     let read = request(post(form(action, members)));
     assert_eq!(read.validate(), Ok(()));
@@ -43,7 +43,7 @@ fn against(topic: &TopicFacts, action: &str, members: &[(&str, &str)]) -> String
 }
 
 #[test]
-fn whom_a_message_is_for() {
+fn publish_target_is_validated() {
     let to = |members: &[(&str, &str)]| said("Publish", &[&[("Message", "m")], members].concat());
     let endpoint = "arn:aws:sns:us-east-1:000000000001:endpoint/GCM/phones/80289ba6-0fd4-4079-afb4-ce8c8260f0ca";
     for good in [
@@ -73,7 +73,7 @@ fn whom_a_message_is_for() {
 }
 
 #[test]
-fn messages_and_subjects() {
+fn message_and_subject_are_validated() {
     let invalid = "InvalidParameter: Invalid parameter: ";
     assert_eq!(
         publish(&[("Message", "")]),
@@ -104,7 +104,7 @@ fn messages_and_subjects() {
 }
 
 #[test]
-fn lengths_count_attributes() {
+fn message_size_limit_includes_attributes() {
     let text = |n: usize| "a".repeat(n);
     let too_long = "InvalidParameter: Invalid parameter: Message too long";
     let topic_limit = |n: usize| {
@@ -137,7 +137,7 @@ fn lengths_count_attributes() {
 }
 
 #[test]
-fn ids_of_fifo_topics() {
+fn group_and_deduplication_ids_are_validated_by_topic_type() {
     let base = [("TopicArn", TOPIC), ("Message", "m")];
     let group = ("MessageGroupId", "g");
     let id = ("MessageDeduplicationId", "d");
@@ -150,7 +150,7 @@ fn ids_of_fifo_topics() {
     assert_eq!(of(&FIFO, &[group]), no_id);
     assert_eq!(of(&FIFO, &[group, id]), "ok");
     assert_eq!(of(&DEDUPLICATING, &[group]), "ok");
-    // A group is a fair queue's tenant on a standard topic; an id is nothing there.
+    // On a standard topic, a group ID is a fair queue's tenant, and a deduplication ID is invalid.
     assert_eq!(of(&STANDARD, &[group]), "ok");
     assert_eq!(
         of(&STANDARD, &[id]),
@@ -184,7 +184,7 @@ fn said_of_batch(entries: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn batches() {
+fn publish_batch_is_validated() {
     let ids: Vec<String> = (0..11).map(|n| format!("e{n}")).collect();
     let entries: Vec<(&str, &str)> = ids.iter().map(|id| (&**id, "m")).collect();
     assert_eq!(said_of_batch(&entries[..10]), "ok");
@@ -215,7 +215,7 @@ fn batches() {
         said_of_batch(&[("", "m")]),
         format!("{of_batch} a batch request doesn't abide by the specification.")
     );
-    // One message's fault is the batch's.
+    // One invalid message fails the whole batch.
     assert_eq!(
         said_of_batch(&[("a", "m"), ("b", "")]),
         "InvalidParameter: Invalid parameter: Empty message"
@@ -223,7 +223,7 @@ fn batches() {
 }
 
 #[test]
-fn a_batch_is_as_long_as_its_messages() {
+fn batch_size_limit_applies_to_the_sum_of_its_messages() {
     let too_long =
         "BatchRequestTooLong: The length of all the messages put together is more than the limit.";
     let half = "a".repeat(131_072);
@@ -242,7 +242,7 @@ fn a_batch_is_as_long_as_its_messages() {
 }
 
 #[test]
-fn a_batch_to_a_fifo_topic_has_ids() {
+fn batch_to_a_fifo_topic_requires_group_and_deduplication_ids() {
     let plain = batch(&[("a", "m")]);
     let mut members: Vec<(&str, &str)> = plain.iter().map(|(a, b)| (&**a, &**b)).collect();
     let no_group = "InvalidParameter: Invalid parameter: The MessageGroupId parameter is required for FIFO topics";
@@ -253,7 +253,7 @@ fn a_batch_to_a_fifo_topic_has_ids() {
 }
 
 #[test]
-fn attributes_are_read_whole() {
+fn message_attributes_are_decoded_completely() {
     let members = [
         ("TopicArn", TOPIC),
         ("Message", "m"),
@@ -262,7 +262,7 @@ fn attributes_are_read_whole() {
         ("MessageAttributes.entry.1.Value.BinaryValue", "AAH+/w=="),
     ];
     let Request::Publish(read) = request(post(form("Publish", &members))) else {
-        panic!("another action");
+        panic!("wrong action");
     };
     let value = read.message_attributes["raw"].binary_value.as_deref();
     assert_eq!(value, Some(&[0, 1, 0xfe, 0xff][..]));

@@ -1,7 +1,7 @@
-//! SNS on the wire: requests as botocore writes them, what is said against them, and answers.
+//! The SNS codec: requests as botocore writes them, validation errors, and responses.
 //!
-//! `tests/data/sns/requests.json` holds the forms that botocore 1.44.8 made of some parameters, each with the
-//! members that its model requires; `errors.json` the codes and statuses of that model.
+//! `tests/data/sns/requests.json` has the forms that botocore 1.44.8 serialized, each with the members that its model
+//! requires. `errors.json` has that model's error codes and statuses.
 
 mod answers;
 mod attributes;
@@ -62,7 +62,7 @@ fn form(action: &str, members: &[(&str, &str)]) -> String {
     form.finish()
 }
 
-/// What is looked at when it is known whether what a request is about is there.
+/// Validates the request's attributes, which a node does only after it has looked up the resource.
 fn attributes_of(request: &sns::Request) -> Result<(), sns::SnsError> {
     match request {
         sns::Request::CreateTopic(r) => r.topic_attributes().map(drop),
@@ -73,7 +73,7 @@ fn attributes_of(request: &sns::Request) -> Result<(), sns::SnsError> {
     }
 }
 
-/// What is said against a request with these members: while it is read, or after.
+/// The decoding or validation result of a request with these members, as text.
 fn said(action: &str, members: &[(&str, &str)]) -> String {
     let incoming = post(form(action, members));
     assert_eq!(incoming.service, &levada_sns::codec::API);
@@ -88,7 +88,7 @@ fn said(action: &str, members: &[(&str, &str)]) -> String {
     }
 }
 
-/// [`said`], of a table of members and words.
+/// Checks [`said`] against a table of members and expected results.
 fn check(action: &str, cases: &[(&[(&str, &str)], &str)]) {
     for (members, expected) in cases {
         assert_eq!(said(action, members), *expected, "{action} {members:?}");

@@ -11,10 +11,10 @@ use levada_wire::Protocol;
 use super::{SUBSCRIPTION, TOPIC, post, recorded, request};
 use crate::codecs::support::{Call, Incoming, addressee, decode};
 
-/// `tests/data/sns/requests.txt` holds what the recorded requests were read as. With `WIRE_TRANSCRIPT` set, the test
-/// writes what it got to that path, for a change that is meant.
+/// `tests/data/sns/requests.txt` has the expected decoding of the recorded requests. To update it after an intended
+/// change, set `WIRE_TRANSCRIPT` to the path to write.
 #[test]
-fn every_action_is_read_as_it_was_meant() {
+fn every_recorded_request_decodes_as_expected() {
     let mut transcript = String::new();
     let mut seen = BTreeSet::new();
     for case in recorded() {
@@ -50,7 +50,7 @@ fn every_action_is_read_as_it_was_meant() {
 }
 
 #[test]
-fn empty_lists_are_lists() {
+fn empty_list_parameter_is_decoded_as_an_empty_list() {
     let body = "Action=TagResource&Version=2010-03-31&ResourceArn=arn%3Aaws%3Asns%3Aus-east-1%3A000000000001%3Aorders&Tags=";
     match request(post(body)) {
         sns::Request::TagResource(read) => assert!(read.tags.is_empty()),
@@ -78,16 +78,16 @@ fn signature(service: &str) -> HeaderMap {
 }
 
 #[test]
-fn the_version_says_whose_an_action_is() {
+fn version_parameter_selects_the_service() {
     for action in ["AddPermission", "RemovePermission"] {
         let of = |version: &str| unsigned(&format!("Action={action}&Version={version}")).service;
         assert_eq!(of("2010-03-31"), &levada_sns::codec::API);
         assert_eq!(of("2012-11-05"), &levada_sqs::codec::API);
-        // Older ones of SQS, and nonsense, are as ever.
+        // Older SQS versions and invalid versions are routed to SQS.
         assert_eq!(of("2009-02-01"), &levada_sqs::codec::API);
         assert_eq!(of("x"), &levada_sqs::codec::API);
     }
-    // The version goes before the signature's scope.
+    // The version takes precedence over the signature's scope.
     let body = "Action=AddPermission&Version=2010-03-31&Label=l";
     assert_eq!(signed("sqs", body).service, &levada_sns::codec::API);
     let sqs = signed("sqs", "Action=ListQueues&Version=2012-11-05");
@@ -99,7 +99,7 @@ fn the_version_says_whose_an_action_is() {
 }
 
 #[test]
-fn without_a_version_the_scope_says_it() {
+fn signature_scope_selects_the_service_without_a_version() {
     assert_eq!(
         signed("sns", "Action=AddPermission").service,
         &levada_sns::codec::API
@@ -124,7 +124,7 @@ fn without_a_version_the_scope_says_it() {
 }
 
 #[test]
-fn links_have_neither() {
+fn unsigned_links_without_a_version_are_routed_to_sns() {
     let confirm = unsigned(&format!(
         "Action=ConfirmSubscription&TopicArn={TOPIC}&Token=abc"
     ));
@@ -150,7 +150,7 @@ fn links_have_neither() {
 }
 
 #[test]
-fn what_is_no_action_is_refused_in_the_services_name() {
+fn unknown_action_gets_an_sns_error() {
     let unknown = unsigned("Action=ListQueues&Version=2010-03-31");
     assert_eq!(
         (unknown.service, unknown.action),

@@ -1,4 +1,4 @@
-//! What is said against requests, each bound at it and over it.
+//! Validation of SNS requests, at and beyond each limit.
 
 use super::{QUEUE, SUBSCRIPTION, TOPIC, check, form, post, recorded, said};
 
@@ -44,7 +44,7 @@ fn every_member_that_the_model_requires_is_required() {
             assert_eq!(refused.status, 400);
             missed += 1;
         }
-        // No other member is.
+        // No other member is required.
         let optional: Vec<&str> = case
             .body
             .split('&')
@@ -61,7 +61,7 @@ fn every_member_that_the_model_requires_is_required() {
 }
 
 #[test]
-fn what_is_missing_is_told_at_once() {
+fn missing_members_are_reported_together() {
     let none: &[(&str, &str)] = &[];
     assert_eq!(
         said("SetTopicAttributes", none),
@@ -70,7 +70,7 @@ fn what_is_missing_is_told_at_once() {
 }
 
 #[test]
-fn members_of_members_are_required() {
+fn nested_required_members_are_checked() {
     let entry = "PublishBatchRequestEntries.member.1.";
     let name = format!("{entry}MessageAttributes.entry.1.Name");
     let value = format!("{entry}MessageAttributes.entry.1.Value.StringValue");
@@ -166,7 +166,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
             of(&a(1012)),
             violation(&a(1012), "resourceArn", &most(1011))
         );
-        // At the bound it is only no ARN.
+        // At the length limit, the only error is that it is not an ARN.
         let no_arn = "InvalidParameter: Invalid parameter: ResourceArn Reason: An ARN must have at least 6 elements, not 1";
         assert_eq!(of(&a(1011)), no_arn);
     }
@@ -236,7 +236,7 @@ fn every_constraint_of_the_model_holds_at_its_bound_and_beyond() {
 }
 
 #[test]
-fn topics() {
+fn topic_requests_are_validated() {
     let no_name = "InvalidParameter: Invalid parameter: Topic Name";
     let fifo = ("Attributes.entry.1.key", "FifoTopic");
     let (yes, no) = (
@@ -302,7 +302,7 @@ fn topics() {
 }
 
 #[test]
-fn tags() {
+fn tags_are_validated() {
     let many = |n: usize| {
         let keys: Vec<(String, String)> = (1..=n)
             .map(|i| {
@@ -340,7 +340,7 @@ fn tags() {
 }
 
 #[test]
-fn subscriptions() {
+fn subscription_requests_are_validated() {
     let sub = |protocol: &'static str, endpoint: &'static str| {
         said(
             "Subscribe",
@@ -356,7 +356,7 @@ fn subscriptions() {
         sub("test-protocol", QUEUE),
         "InvalidParameter: Invalid parameter: Amazon SNS does not support this protocol string: test-protocol"
     );
-    // An endpoint is looked at when the topic was found.
+    // The endpoint is checked only after the topic has been found.
     assert_eq!(sub("sqs", "http://localhost/q"), "ok");
     check(
         "Subscribe",
@@ -406,7 +406,7 @@ fn subscriptions() {
 }
 
 #[test]
-fn permissions() {
+fn permission_requests_are_validated() {
     let base = [("TopicArn", TOPIC), ("Label", "l")];
     let add = |account: &str, action: &str| {
         let more = [
@@ -445,7 +445,7 @@ fn permissions() {
 }
 
 #[test]
-fn phones() {
+fn phone_number_requests_are_validated() {
     let bad =
         "InvalidParameter: Invalid parameter: PhoneNumber Reason: input incorrectly formatted";
     for action in ["CheckIfPhoneNumberIsOptedOut", "OptInPhoneNumber"] {
@@ -494,7 +494,7 @@ fn phones() {
 }
 
 #[test]
-fn platforms() {
+fn platform_application_requests_are_validated() {
     let create = |name: &str, platform: &str, credential: &str| {
         let members = [
             ("Name", name),
@@ -577,7 +577,7 @@ fn platforms() {
 }
 
 #[test]
-fn page_tokens() {
+fn page_tokens_are_validated() {
     for action in [
         "ListTopics",
         "ListSubscriptions",
@@ -591,6 +591,6 @@ fn page_tokens() {
         said("ListPhoneNumbersOptedOut", &[("nextToken", "!")]),
         "InvalidParameter: Invalid parameter: NextToken"
     );
-    // A form without members is a form.
+    // A form without members is valid.
     assert!(post(form("ListTopics", &[])).call.is_ok());
 }

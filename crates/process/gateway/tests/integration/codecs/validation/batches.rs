@@ -1,4 +1,4 @@
-//! Batches: what refuses the whole, and what fails alone.
+//! Validation of SQS batches: which errors fail the whole batch, and which fail one entry.
 
 use levada_sqs::codec::{QueueFacts, Request};
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{FIFO, STANDARD, at, check, request};
 
 #[test]
-fn batches() {
+fn batch_entry_counts_and_ids_are_validated() {
     let entry = |action: &str, id: String| match action {
         "SendMessageBatch" => json!({"Id": id, "MessageBody": "x"}),
         _ => json!({"Id": id, "ReceiptHandle": "h", "VisibilityTimeout": 1}),
@@ -56,7 +56,7 @@ fn batches() {
 }
 
 #[test]
-fn a_batch_is_as_long_as_one_message() {
+fn batch_has_the_same_size_limit_as_one_message() {
     let two = |a: usize, b: usize| {
         at(
             json!({"Entries": [{"Id": "a", "MessageBody": "x".repeat(a)}, {"Id": "b", "MessageBody": "x".repeat(b)}]}),
@@ -71,7 +71,7 @@ fn a_batch_is_as_long_as_one_message() {
 }
 
 #[test]
-fn entries_fail_alone_but_for_ids_that_a_fifo_queue_needs() {
+fn invalid_entries_fail_individually_except_for_missing_fifo_ids() {
     let batch = |entries: Value| match request("SendMessageBatch", &at(json!({"Entries": entries})))
     {
         Request::SendMessageBatch(batch) => batch,
@@ -119,14 +119,14 @@ fn entries_fail_alone_but_for_ids_that_a_fifo_queue_needs() {
 }
 
 #[test]
-fn receipts_in_batches_fail_alone() {
+fn invalid_receipt_handles_fail_individually() {
     let entries = json!([{"Id": "a", "ReceiptHandle": "h", "VisibilityTimeout": 43_200}, {"Id": "b", "VisibilityTimeout": 1},
         {"Id": "c", "ReceiptHandle": "h"}, {"Id": "d", "ReceiptHandle": "h", "VisibilityTimeout": -85}]);
     let Request::ChangeMessageVisibilityBatch(batch) = request(
         "ChangeMessageVisibilityBatch",
         &at(json!({"Entries": entries})),
     ) else {
-        panic!("another action")
+        panic!("wrong action")
     };
     let (passed, failed) = batch.triage();
     assert_eq!(passed.len(), 1);
@@ -149,7 +149,7 @@ fn receipts_in_batches_fail_alone() {
     let Request::DeleteMessageBatch(batch) =
         request("DeleteMessageBatch", &at(json!({"Entries": entries})))
     else {
-        panic!("another action")
+        panic!("wrong action")
     };
     let (passed, failed) = batch.triage();
     assert_eq!(

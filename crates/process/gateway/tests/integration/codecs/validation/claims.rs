@@ -1,11 +1,11 @@
-//! Receiving, what is done with receipt handles, and moving dead letters.
+//! Validation of receives, requests with receipt handles, and message move tasks.
 
 use serde_json::json;
 
 use super::{at, check};
 
 #[test]
-fn receives() {
+fn receive_parameters_are_validated() {
     let bounds = [
         (
             "MaxNumberOfMessages",
@@ -62,7 +62,7 @@ fn receives() {
 }
 
 #[test]
-fn receipts() {
+fn requests_with_receipt_handles_are_validated() {
     let missing = "MissingParameter: The request must contain the parameter ReceiptHandle.";
     check("DeleteMessage", at(json!({"ReceiptHandle": "h"})), "ok");
     check("DeleteMessage", at(json!({})), missing);
@@ -88,7 +88,7 @@ fn receipts() {
 }
 
 #[test]
-fn move_tasks() {
+fn move_task_requests_are_validated() {
     let arn = |name: &str| format!("arn:aws:sqs:us-east-1:000000000001:{name}");
     let start = |source: &str, destination: &str| json!({"SourceArn": source, "DestinationArn": destination});
     let format = |p: &str| {

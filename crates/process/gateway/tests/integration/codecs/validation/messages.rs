@@ -1,4 +1,4 @@
-//! What a message may be, on a standard queue and on a FIFO one.
+//! Validation of messages for standard and FIFO queues.
 
 use levada_sqs::codec::{QueueFacts, Request};
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use super::{FIFO, STANDARD, at, request, said};
 
 fn send(body: Value, queue: &QueueFacts, expected: &str) {
     let Request::SendMessage(send) = request("SendMessage", &at(body.clone())) else {
-        panic!("another action")
+        panic!("wrong action")
     };
     assert_eq!(
         said(send.validate().and_then(|()| send.check_against(queue))),
@@ -17,7 +17,7 @@ fn send(body: Value, queue: &QueueFacts, expected: &str) {
 }
 
 #[test]
-fn bodies() {
+fn message_body_is_validated() {
     send(json!({"MessageBody": "x"}), &STANDARD, "ok");
     let missing = "MissingParameter: The request must contain the parameter MessageBody.";
     send(json!({}), &STANDARD, missing);
@@ -45,7 +45,7 @@ fn bodies() {
 }
 
 #[test]
-fn sizes() {
+fn message_size_is_limited() {
     let body = |n: usize| json!({"MessageBody": "a".repeat(n)});
     let long = "InvalidParameterValue: One or more parameters are invalid. Reason: Message must be shorter than 1048576 bytes.";
     send(body(1_048_576), &STANDARD, "ok");
@@ -57,7 +57,7 @@ fn sizes() {
     let too_long = long.replace("1048576", "1024");
     send(body(1_024), &small, "ok");
     send(body(1_025), &small, &too_long);
-    // Name 1, type 6, value 1; a system attribute is free.
+    // The name counts 1 byte, the type 6 and the value 1. System attributes do not count.
     let with = |n: usize| {
         json!({"MessageBody": "é".repeat(n), "MessageAttributes": {"n": {"DataType": "Number", "StringValue": "1"}},
             "MessageSystemAttributes": {"AWSTraceHeader": {"DataType": "String", "StringValue": "x".repeat(2_000)}}})
@@ -67,7 +67,7 @@ fn sizes() {
 }
 
 #[test]
-fn delays() {
+fn delay_is_range_checked() {
     let delay = |n: i64| json!({"MessageBody": "x", "DelaySeconds": n});
     for n in [0, 900] {
         send(delay(n), &STANDARD, "ok");
@@ -81,7 +81,7 @@ fn delays() {
 }
 
 #[test]
-fn fifo_sends() {
+fn fifo_parameters_are_validated_by_queue_type() {
     let both = json!({"MessageBody": "x", "MessageGroupId": "g", "MessageDeduplicationId": "d"});
     send(both.clone(), &FIFO, "ok");
     let mut delayed = both.clone();
@@ -117,7 +117,7 @@ fn fifo_sends() {
 }
 
 #[test]
-fn fifo_ids() {
+fn group_and_deduplication_ids_are_validated() {
     for (parameter, other) in [
         ("MessageGroupId", "MessageDeduplicationId"),
         ("MessageDeduplicationId", "MessageGroupId"),
@@ -144,7 +144,7 @@ fn attribute(name: &str, value: Value, expected: &str) {
 }
 
 #[test]
-fn attribute_names() {
+fn attribute_names_are_validated() {
     let value = || json!({"DataType": "String", "StringValue": "v"});
     for good in [
         "a",
@@ -191,7 +191,7 @@ fn attribute_names() {
 }
 
 #[test]
-fn attribute_values() {
+fn attribute_values_are_validated() {
     let good = [
         json!({"DataType": "String", "StringValue": "v"}),
         json!({"DataType": "String.x", "StringValue": "v"}),
@@ -254,7 +254,7 @@ fn attribute_values() {
 }
 
 #[test]
-fn attribute_counts_and_system_attributes() {
+fn attribute_count_and_system_attributes_are_validated() {
     let some = |n: usize| {
         let map: serde_json::Map<_, _> = (0..n)
             .map(|i| {

@@ -1,4 +1,4 @@
-//! What AWS says against each action's parameters: every bound, on both sides.
+//! Validation of each SQS action's parameters, on both sides of every limit, with AWS's error messages.
 
 mod batches;
 mod claims;
@@ -50,7 +50,7 @@ fn check(action: &str, body: Value, expected: &str) {
     );
 }
 
-/// The body with a queue's URL.
+/// Adds a queue URL to the body.
 fn at(mut body: Value) -> Value {
     body["QueueUrl"] = URL.into();
     body

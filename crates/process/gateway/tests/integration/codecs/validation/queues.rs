@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{at, check, request, said};
 
 #[test]
-fn a_queue_url_is_needed() {
+fn queue_url_is_required() {
     for action in levada_sqs::codec::Action::ALL {
         let request = request(action.name(), &json!({}));
         if request.queue_url().is_some() {
@@ -17,7 +17,7 @@ fn a_queue_url_is_needed() {
 }
 
 #[test]
-fn queue_names() {
+fn queue_names_are_validated() {
     let plain = "InvalidParameterValue: Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length";
     let fifo = "InvalidParameterValue: The name of a FIFO queue can only include alphanumeric characters, hyphens, or underscores, must end with .fifo suffix and be 1 to 80 in length.";
     let missing = "MissingParameter: The request must contain the parameter QueueName.";
@@ -55,7 +55,7 @@ fn queue_names() {
 }
 
 #[test]
-fn tags() {
+fn tags_are_validated() {
     let tag = |key: &str, value: &str| at(json!({"Tags": {key: value}}));
     for (key, value) in [
         ("a", ""),
@@ -107,7 +107,7 @@ fn tags() {
 }
 
 #[test]
-fn pages() {
+fn pagination_parameters_are_validated() {
     for (action, body) in [
         ("ListQueues", json!({})),
         ("ListDeadLetterSourceQueues", at(json!({}))),
@@ -131,7 +131,7 @@ fn pages() {
 }
 
 #[test]
-fn permissions() {
+fn permission_requests_are_validated() {
     let add = |label: &str, accounts: Value, actions: Value| {
         at(json!({"Label": label, "AWSAccountIds": accounts, "Actions": actions}))
     };
@@ -216,7 +216,7 @@ fn permissions() {
 }
 
 #[test]
-fn attribute_requests() {
+fn attribute_requests_are_validated() {
     check(
         "GetQueueAttributes",
         at(json!({"AttributeNames": ["All"]})),

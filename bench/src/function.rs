@@ -1,5 +1,5 @@
-//! An empty function: it speaks Lambda's Runtime API with as little as that takes, does nothing with an event, and tells who measures when
-//! it came and how many records it had.
+//! A no-op function with a minimal client of Lambda's Runtime API. It reports each event's latency and record count to
+//! the benchmark.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpStream, UdpSocket};
@@ -8,9 +8,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use memchr::memmem;
 
 const API: &str = "/2018-06-01/runtime/invocation";
-/// What stands before the time at which a message was sent, in microseconds since 1970.
+/// The prefix of a message's send time, which is in microseconds since the Unix epoch.
 pub(crate) const SENT_AT: &str = "sent-at=";
-/// What each record of a queue has once.
+/// A string that occurs once in each SQS record of an event.
 const RECORD: &[u8] = b"\"messageId\"";
 
 /// Microseconds since 1970.
@@ -21,7 +21,7 @@ pub(crate) fn now_us() -> u64 {
     })
 }
 
-/// Takes events until the supervisor is gone.
+/// Processes events until the supervisor exits.
 pub(crate) fn run(tell: &str) -> Result<(), String> {
     let said = |error: std::io::Error| error.to_string();
     let api = std::env::var("AWS_LAMBDA_RUNTIME_API").map_err(|error| error.to_string())?;
@@ -51,7 +51,7 @@ pub(crate) fn run(tell: &str) -> Result<(), String> {
         } else {
             now_us().saturating_sub(sent)
         };
-        // Lost, if the one who measures is slow: then it counts less than there was.
+        // The datagram can be lost if the benchmark is slow, which then undercounts.
         let _ = socket.send(&[records.to_le_bytes(), took.to_le_bytes()].concat());
         let answer = format!(
             "POST {API}/{id}/response HTTP/1.1\r\nHost: {api}\r\nContent-Length: 4\r\n\r\nnull"
@@ -60,7 +60,7 @@ pub(crate) fn run(tell: &str) -> Result<(), String> {
     }
 }
 
-/// Sends a request and reads the answer. Gives the ends of its head and of its body.
+/// Sends a request and reads the response. Returns the end offsets of its head and its body.
 fn exchange(
     stream: &mut TcpStream,
     request: &[u8],

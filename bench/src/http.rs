@@ -1,36 +1,35 @@
-//! A keep-alive HTTP/1.1 client that costs little: bytes made beforehand go out, and of the answer only the
-//! status, the length and the body are looked at.
+//! A minimal keep-alive HTTP/1.1 client. It sends pre-encoded requests, and parses only the status, length and body of
+//! a response.
 //!
-//! On two cores the load runs beside the servers that it measures, so what it saves, they show.
+//! On two cores the load generator competes with the servers that it measures, so its CPU time lowers their results.
 
 use levada_client::sign::{self, Credentials};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// The head of an answer has fewer headers than this.
+/// The maximum number of response headers.
 const HEADERS_MAX: usize = 64;
 
-/// No answer to the requests of this program is longer: ten messages of 1 MiB, or 10,000 records of 1 KiB in base64, and
-/// their names.
+/// The maximum response size: ten messages of 1 MiB, or 10,000 records of 1 KiB in base64, plus metadata.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
-/// Room for the usual answer, so that most calls are one read.
+/// The initial buffer size. It fits a typical response, so most calls need one read.
 const BUFFER_BYTES: usize = 32 << 10;
 
-/// What can go wrong with one call.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
-    /// The connection broke or could not be made; the call may have been carried out.
+    /// The connection failed or could not be opened. The call may have been executed.
     #[error("connection: {0}")]
     Io(#[from] std::io::Error),
-    /// An answer that is not HTTP/1.1 with a length.
+    /// The response is not HTTP/1.1 with a `Content-Length`.
     #[error("invalid response: {0}")]
     Malformed(&'static str),
-    /// An entry of a batch failed, in an answer that is otherwise good.
+    /// A batch succeeded, but one of its entries failed.
     #[error("an entry of a batch failed")]
     FailedEntry,
-    /// The server said no.
+    /// The server returned an error.
     #[error("status {status}: {body}")]
     Refused {
         /// The HTTP status.
@@ -44,7 +43,7 @@ pub(crate) enum CallError {
 pub(crate) struct Connection {
     stream: TcpStream,
     buffer: Vec<u8>,
-    /// Where the body of the last answer stands in the buffer.
+    /// The range of the last response's body in the buffer.
     body: std::ops::Range<usize>,
 }
 
@@ -60,8 +59,8 @@ impl Connection {
         })
     }
 
-    /// Sends one request and gives the body of a 200; anything else is an error. After an error other than
-    /// `Refused` the connection is of no more use.
+    /// Sends one request and returns the body of a 200 response. After any error other than `ErrorStatus`, the
+    /// connection is unusable.
     pub(crate) async fn call(&mut self, request: &[u8]) -> Result<&[u8], CallError> {
         self.stream.write_all(request).await?;
         let mut filled = 0;
@@ -90,7 +89,7 @@ impl Connection {
         }
     }
 
-    /// The body of the last answer.
+    /// The body of the last response.
     pub(crate) fn body(&self) -> &[u8] {
         &self.buffer[self.body.clone()]
     }
@@ -109,7 +108,7 @@ impl Connection {
     }
 }
 
-/// What is needed of the head of an answer.
+/// The parsed fields of a response head.
 struct Head {
     status: u16,
     bytes: usize,
@@ -159,7 +158,7 @@ impl Api {
     /// The services that the reference server imitates.
     pub(crate) const ALL: [Self; 3] = [Self::Sqs, Self::Sns, Self::Kinesis];
 
-    /// What `X-Amz-Target` begins with, up to the action; none where the action is a field of a form.
+    /// The prefix of `X-Amz-Target` before the action. `None` if the action is a form field.
     pub(crate) const fn target_prefix(self) -> Option<&'static str> {
         match self {
             Self::Sqs => Some("AmazonSQS."),
@@ -189,21 +188,21 @@ impl Api {
     }
 }
 
-/// The version that a form for SNS names.
+/// The API version in SNS requests.
 const SNS_VERSION: &str = "2010-03-31";
 
-/// What stays as it is in a form: also the sign that stands for a field of a template.
+/// The characters to percent-encode in a form. The placeholder character of templates is exempt.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'@');
 
-/// The content type of the CBOR that Kinesis takes beside its JSON.
+/// The content type of Kinesis requests in CBOR.
 const CBOR: &str = "application/x-amz-cbor-1.1";
 
-/// The headers of a request for an action, but for those that say where it goes and how long it is: complete with a
-/// signature's scope (which is parsed for the account and the region) and no signature.
+/// The headers of a request, except its host and length. They include a credential scope, from which the server reads
+/// the account and region, but no valid signature.
 pub(crate) fn headers(
     api: Api,
     action: &str,
@@ -225,7 +224,7 @@ pub(crate) fn headers(
     others.into_iter().chain(target)
 }
 
-/// A request for an action with a body of JSON.
+/// Encodes a request with a JSON body.
 pub(crate) fn request(host: &str, api: Api, action: &str, body: &str) -> Vec<u8> {
     encode(host, api, action, api.content_type(), body.as_bytes())
 }
@@ -253,7 +252,7 @@ pub(crate) async fn admin(
         .map_err(|error| format!("{operation}: {error}"))
 }
 
-/// A request for an action of SNS: a form of these fields.
+/// Encodes an SNS request as a form with these fields.
 pub(crate) fn form(host: &str, action: &str, fields: &[(&str, &str)]) -> Vec<u8> {
     let mut body = format!("Action={action}&Version={SNS_VERSION}");
     for (name, value) in fields {
@@ -269,12 +268,12 @@ pub(crate) fn form(host: &str, action: &str, fields: &[(&str, &str)]) -> Vec<u8>
     )
 }
 
-/// Text as a value in a form.
+/// Percent-encodes a form value.
 pub(crate) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, PLAIN).to_string()
 }
 
-/// A request for an action of Kinesis with a body of CBOR.
+/// Encodes a Kinesis request with a CBOR body.
 pub(crate) fn request_cbor(host: &str, action: &str, body: &[u8]) -> Vec<u8> {
     encode(host, Api::Kinesis, action, CBOR, body)
 }
@@ -289,7 +288,7 @@ fn encode(host: &str, api: Api, action: &str, content_type: &'static str, body: 
     request
 }
 
-/// A request as it is, but signed by a key, as of now: servers take it for a quarter of an hour.
+/// Signs an encoded request with the current time. Servers accept the signature for 15 minutes.
 pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8> {
     let end = memchr::memmem::find(request, b"\r\n\r\n").unwrap_or(request.len());
     let head = String::from_utf8_lossy(&request[..end]);
@@ -327,8 +326,7 @@ pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8
     signed
 }
 
-/// True if the answer to a batch holds an entry that failed: only those say whose fault it was, and only those have a
-/// code.
+/// Whether a batch response contains a failed entry. Only failed entries have a `SenderFault` or an error code.
 pub(crate) fn has_failed_entry(api: Api, answer: &[u8]) -> bool {
     let sign: &[u8] = match api {
         Api::Sqs => b"\"SenderFault\"",
@@ -338,7 +336,7 @@ pub(crate) fn has_failed_entry(api: Api, answer: &[u8]) -> bool {
     memchr::memmem::find(answer, sign).is_some()
 }
 
-/// One call on a connection of its own, for what is not measured.
+/// Makes one call on a new connection, for setup that is not measured.
 pub(crate) async fn once(
     host: &str,
     api: Api,
@@ -360,7 +358,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_is_read_when_it_is_complete() {
+    fn response_head_is_parsed_only_when_complete() {
         let whole = b"HTTP/1.1 200 OK\r\nDate: x\r\nContent-Length: 5\r\n\r\nhello";
         let head = Head::parse(whole).unwrap().unwrap();
         assert_eq!((head.status, head.content_length), (200, 5));
@@ -371,12 +369,12 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_entry_is_seen() {
+    fn failed_batch_entry_is_detected() {
         let good = br#"{"Successful":[{"Id":"0"}],"Failed":[]}"#;
         assert!(!has_failed_entry(Api::Sqs, good));
         let failed = br#"{"Failed":[{"Id":"0","Code":"InternalError","SenderFault":false}]}"#;
         assert!(has_failed_entry(Api::Sqs, failed));
-        // Some servers write down what is absent.
+        // Some servers serialize absent members as null.
         let good = br#"{"FailedRecordCount":0,"Records":[{"ShardId":"s","ErrorCode":null}]}"#;
         assert!(!has_failed_entry(Api::Kinesis, good));
         let failed = br#"{"FailedRecordCount":1,"Records":[{"ErrorCode":"InternalFailure"}]}"#;
@@ -406,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_says_its_length() {
+    fn request_has_a_content_length() {
         let text = String::from_utf8(request("h:1", Api::Sqs, "SendMessage", "{}")).unwrap();
         assert!(text.contains("X-Amz-Target: AmazonSQS.SendMessage\r\n"));
         assert!(text.ends_with("Content-Length: 2\r\n\r\n{}"));

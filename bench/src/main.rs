@@ -1,10 +1,10 @@
 //! `levada-bench`: the reference server, the load generator and the suite behind `scripts/bench`.
 //!
-//! It knows Levada only as a process that serves SQS and Kinesis over HTTP: nothing here is linked with the broker.
+//! It uses Levada only as a separate process over HTTP, and does not link with the broker.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "a command-line tool speaks by printing"
+    reason = "a command-line tool prints its output"
 )]
 
 mod function;
@@ -43,7 +43,7 @@ enum Role {
     /// Act as a no-op function under `levada functions run`, and report each event to the benchmark
     Function {
         /// UDP address to report events to
-        #[arg(long)]
+        #[arg(long = "tell", value_name = "TELL")]
         tell: String,
     },
     /// Run one workload and print the results as a line of JSON
@@ -190,7 +190,8 @@ fn suite(arguments: SuiteArguments) -> Result<(), String> {
     runtime(1)?.block_on(suite::run(options))
 }
 
-/// One thread is the cheapest for what runs beside the servers; more help on a machine of their own.
+/// A single thread is cheapest when the generator shares a machine with the servers. More threads help on a separate
+/// machine.
 fn runtime(threads: usize) -> Result<tokio::runtime::Runtime, String> {
     let mut builder = if threads > 1 {
         tokio::runtime::Builder::new_multi_thread()

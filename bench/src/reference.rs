@@ -1,6 +1,6 @@
-//! The reference: a bare hyper server that parses the same JSON, computes the same MD5 and answers in the same
-//! shape, and does nothing else. For records it decodes the base64 of their data as well, and the MD5 is their keys'. No figure of Levada's means anything without it, since it says what the
-//! machine, the kernel, HTTP and JSON cost on the day.
+//! The reference: a bare hyper server that only parses the same JSON, computes the same MD5 and responds in the same
+//! format. For records it also decodes the base64 data, and hashes the partition key. It is the baseline for Levada's
+//! results, because it measures what the machine, the kernel, HTTP and JSON cost in the same run.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -21,16 +21,16 @@ use tokio::net::TcpListener;
 
 use crate::http::Api;
 
-/// Shards of the streams of the figures: on three nodes each leads one.
+/// The number of shards of the benchmark streams, so that each of three nodes leads one.
 pub(crate) const STREAM_SHARDS: u32 = 3;
 
-/// Answers an action with a status and a body of JSON.
+/// Handles an action, and returns a status and a JSON body.
 pub(crate) trait Handler: Clone + Send + 'static {
-    /// `action` without its service in front.
+    /// `action` has no service prefix.
     fn answer(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>);
 }
 
-/// The reference's own answers.
+/// The reference server's handler.
 #[derive(Clone)]
 pub(crate) struct Bare;
 
@@ -59,7 +59,7 @@ pub(crate) async fn serve(listener: TcpListener, handler: impl Handler) -> std::
         let service = service_fn(move |request| respond(request, handler.clone()));
         let connection = hyper::server::conn::http1::Builder::new()
             .serve_connection(TokioIo::new(stream), service);
-        // A client that goes away in the middle is its own affair.
+        // Errors are ignored, because clients may disconnect at any time.
         tokio::spawn(async move { connection.await.ok() });
     }
 }
@@ -167,7 +167,7 @@ fn sent<'a>(id: Option<&'a str>, body: &str) -> Sent<'a> {
     }
 }
 
-/// In the form of a UUID, from a counter.
+/// A UUID-formatted ID from a counter.
 fn message_id() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -252,7 +252,7 @@ fn put_records(input: &PutRecords<'_>) -> PutBatch {
     }
 }
 
-/// The shard by the key's MD5, of as many as the figures' streams have, and a number in AWS's form from a counter.
+/// Chooses one of `STREAM_SHARDS` shards by the key's MD5, and takes a sequence number in AWS's format from a counter.
 fn put(data: &[u8], partition_key: &str) -> Put {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     debug_assert!(!data.is_empty());
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_answered_with_its_digest() {
+    fn send_message_returns_the_md5_of_the_body() {
         let (status, answer) = ask(
             "SendMessage",
             &json!({"QueueUrl": "u", "MessageBody": "hello"}),
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_answered_entry_by_entry() {
+    fn batch_response_has_one_result_per_entry() {
         let entries =
             json!([{"Id": "a", "MessageBody": "x"}, {"Id": "b", "MessageBody": "\u{e9}\n"}]);
         let (status, answer) = ask(
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_answered_with_a_shard_and_a_number() {
+    fn put_records_returns_a_shard_and_a_sequence_number() {
         let record = json!({"Data": "aGVsbG8=", "PartitionKey": "k"});
         let (status, answer) = ask(
             "PutRecords",
@@ -324,7 +324,7 @@ mod tests {
         );
         assert_eq!((status, &answer["FailedRecordCount"]), (200, &json!(0)));
         let (first, second) = (&answer["Records"][0], &answer["Records"][1]);
-        // MD5("k") is 8ce4...: of three equal shares of the ring the second.
+        // MD5("k") is 8ce4..., which is in the second third of the hash key range.
         assert_eq!(first["ShardId"], "shardId-000000000001");
         assert_eq!(first["SequenceNumber"].as_str().unwrap().len(), 56);
         assert_ne!(first["SequenceNumber"], second["SequenceNumber"]);
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_does_not_know_it_refuses() {
+    fn unknown_requests_are_rejected() {
         assert_eq!(ask("DeleteQueue", &json!({})).0, 400);
         assert_eq!(ask("SendMessage", &json!({"QueueUrl": "u"})).0, 400);
     }

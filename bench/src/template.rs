@@ -1,19 +1,19 @@
-//! Requests made once and stamped before each send: fields of twenty digits are overwritten in place.
+//! Pre-encoded requests whose 20-digit fields are overwritten in place before each send.
 //!
-//! The fields of a message are, in order: the time that its body begins with, and for FIFO queues its group
-//! and its deduplication id. Those of a record are the time that the base64 of its data begins with, and its key.
+//! A message's fields are, in order: the timestamp at the start of its body, and for FIFO queues its group and
+//! deduplication ID. A record's fields are the timestamp at the start of its base64 data, and its partition key.
 
 use levada_client::sign::Credentials;
 
 use crate::http::{self, Api};
 
-/// What stands for a field until it is stamped.
+/// The placeholder of a field that has not been set.
 const BLANK: &str = "@@@@@@@@@@@@@@@@@@@@";
 
-/// Digits of a `u64`, zeros in front.
+/// The width of a zero-padded `u64`.
 pub(crate) const FIELD_DIGITS: usize = BLANK.len();
 
-/// A request with fields.
+/// An encoded request, and the offsets of its fields.
 #[derive(Clone)]
 pub(crate) struct Template {
     bytes: Vec<u8>,
@@ -68,7 +68,7 @@ impl Template {
         Self::new(host, Api::Sqs, "ReceiveMessage", &body)
     }
 
-    /// Publish of a message of `bytes` that begins with a field, with the fields of a form besides.
+    /// Publish with a message of `bytes` that begins with a field, and the additional form fields `more`.
     pub(crate) fn publish(host: &str, topic: &str, bytes: usize, more: &[(&str, &str)]) -> Self {
         let (arn, body) = (topic_arn(topic), body(bytes));
         let mut fields = vec![("TopicArn", arn.as_str()), ("Message", body.as_str())];
@@ -102,7 +102,7 @@ impl Template {
         Self::new(host, Api::Kinesis, "PutRecords", &body)
     }
 
-    /// The same, signed by a key as it is: nothing of it can be stamped any more.
+    /// Signs the request in its current state. Its fields can no longer be changed.
     pub(crate) fn signed(&self, api: Api, key: &Credentials) -> Self {
         Self {
             bytes: http::signed(&self.bytes, api.scope(), key),
@@ -110,7 +110,7 @@ impl Template {
         }
     }
 
-    /// The same with the headers by which SDKs name each call. It has no fields.
+    /// Adds the headers with which SDKs identify each invocation. The result has no fields.
     pub(crate) fn of_invocation(&self, id: u64) -> Self {
         let id = id % (1 << 48);
         let headers = format!(
@@ -135,13 +135,13 @@ impl Template {
         }
     }
 
-    /// What goes on the wire.
+    /// The encoded request.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-/// The URL of a queue as a client of this host knows it.
+/// The URL of a queue on this host.
 pub(crate) fn queue_url(host: &str, queue: &str) -> String {
     format!("http://{host}/000000000000/{queue}")
 }
@@ -171,13 +171,13 @@ fn message(bytes: usize, fifo: bool) -> String {
     }
 }
 
-/// The base64 of what a field of a record's data stands for: its digits are digits of base64, too, and so it is read as
-/// it was written and nothing is decoded for it.
+/// The number of data bytes that a record's field encodes. Decimal digits are valid base64, so the field is written and
+/// read without encoding.
 const STAMPED_BYTES: usize = FIELD_DIGITS / 4 * 3;
 
 fn record(bytes: usize) -> String {
     let filler = bytes.saturating_sub(STAMPED_BYTES);
-    // Of "xxx", and of what is left of it at the end.
+    // The base64 of the filler: groups of "xxx", and the remainder.
     let end = match filler % 3 {
         0 => "",
         1 => "eA==",
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_stamped_in_order() {
+    fn fields_are_set_in_order() {
         let mut template = Template::send_batch("h:1", "q.fifo", 1024, true, 2);
         for (index, value) in [1, 2, 3, 4, 5, u64::MAX].into_iter().enumerate() {
             template.stamp(index, value);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_s_data_is_base64_of_its_length_with_the_stamp_in_front() {
+    fn record_data_is_base64_of_the_requested_length_starting_with_the_timestamp() {
         for bytes in 1_022..1_025 {
             let mut template = Template::put_batch("h:1", "s", bytes, 2);
             for (index, value) in [7, 8, 9, u64::MAX].into_iter().enumerate() {
@@ -238,7 +238,11 @@ mod tests {
             assert!(data.starts_with("00000000000000000009eHh4"));
             let decoded = BASE64_STANDARD.decode(data).unwrap();
             assert_eq!(decoded.len(), bytes);
-            assert_eq!(BASE64_STANDARD.encode(decoded), data, "as it is read again");
+            assert_eq!(
+                BASE64_STANDARD.encode(decoded),
+                data,
+                "the base64 round-trips"
+            );
         }
         assert_eq!(Template::put("h:1", "s", 1_024).fields.len(), 2);
     }

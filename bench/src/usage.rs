@@ -1,10 +1,9 @@
-//! What a process used, from /proc: CPU time, memory, and what it read from its disk.
+//! A process's resource usage from /proc: CPU time, memory and disk I/O.
 
 /// The kernel reports process times to programs in hundredths of a second, whatever its own tick is.
 const TICKS_PER_S: f64 = 100.0;
 
-/// CPU-seconds that the processes have used since they began, user and system. One that has ended counts
-/// nothing.
+/// The user and system CPU seconds that the processes have used. A process that has exited counts as zero.
 pub(crate) fn cpu_s(pids: &[u32]) -> f64 {
     pids.iter()
         .filter_map(|pid| read(*pid, "stat"))
@@ -13,14 +12,14 @@ pub(crate) fn cpu_s(pids: &[u32]) -> f64 {
         / TICKS_PER_S
 }
 
-/// Fields 14 and 15 of /proc/PID/stat; the second field, a name in parentheses, may hold anything.
+/// Sums fields 14 and 15 of /proc/PID/stat. The second field, a name in parentheses, may contain any character.
 fn ticks(stat: &str) -> Option<f64> {
     let (_, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_whitespace().skip(11);
     Some(fields.next()?.parse::<f64>().ok()? + fields.next()?.parse::<f64>().ok()?)
 }
 
-/// CPU-seconds for which the host of a virtual machine has kept its cores waiting, since it started.
+/// The steal time since boot: CPU seconds for which the hypervisor did not run this virtual machine.
 pub(crate) fn stolen_s() -> Option<f64> {
     let stat = std::fs::read_to_string("/proc/stat").ok()?;
     Some(stolen_ticks(&stat)? / TICKS_PER_S)
@@ -36,13 +35,12 @@ pub(crate) fn resident_mib(pid: u32) -> f64 {
     memory_mib(pid, "VmRSS:")
 }
 
-/// The most resident memory that the process ever had, in MiB.
+/// The peak resident memory of the process, in MiB.
 pub(crate) fn resident_max_mib(pid: u32) -> f64 {
     memory_mib(pid, "VmHWM:")
 }
 
-/// Bytes that had to come from the disk for what the process has read since it began: what was in the page cache does not
-/// count.
+/// The bytes that the process has read from disk, excluding page cache hits.
 pub(crate) fn disk_read_bytes(pid: u32) -> u64 {
     io_counter(pid, "read_bytes: ")
 }
@@ -85,14 +83,14 @@ mod tests {
     }
 
     #[test]
-    fn stolen_time_is_that_of_all_cores() {
+    fn steal_time_is_the_total_of_all_cores() {
         let stat = "cpu  10 20 30 40 50 60 70 80 0 0\ncpu0 1 2 3 4 5 6 7 8 0 0\n";
         assert_eq!(stolen_ticks(stat), Some(80.0));
         assert_eq!(stolen_ticks("cpu  10 20 30 40\ncpu0 1 2 3 4\n"), None);
     }
 
     #[test]
-    fn this_process_uses_memory() {
+    fn resident_memory_of_this_process_is_positive() {
         let pid = std::process::id();
         assert!(resident_mib(pid) > 0.5 && resident_max_mib(pid) >= resident_mib(pid) * 0.5);
         assert_eq!(cpu_s(&[u32::MAX]), 0.0);

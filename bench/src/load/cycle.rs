@@ -1,5 +1,5 @@
-//! One client that sends, receives and deletes, one after the other: what each of them takes when nobody else
-//! is there. The scenarios of backlogs compare it on a full queue and an empty one.
+//! One client that sends, receives and deletes sequentially, to measure each call's latency without contention. The
+//! backlog scenarios compare a full queue with an empty one.
 
 use std::time::{Duration, Instant};
 
@@ -11,17 +11,17 @@ use super::{Latency, Plan, histogram, send};
 use crate::http::{CallError, Connection};
 use crate::template::{Template, queue_url};
 
-/// A receive waits this long for what was just sent.
+/// The long-poll wait for the message that was just sent.
 const WAIT_S: u64 = 1;
 
-/// What the three calls took.
+/// The latencies of the three calls.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct CycleReport {
     /// SendMessage.
     pub(crate) send: Latency,
-    /// ReceiveMessage that gave a message.
+    /// ReceiveMessage calls that returned a message.
     pub(crate) receive: Latency,
-    /// DeleteMessageBatch of one.
+    /// DeleteMessageBatch with one entry.
     pub(crate) delete: Latency,
 }
 
@@ -31,7 +31,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<CycleReport, CallError> {
     Ok(report)
 }
 
-/// The same for some plans, a cycle of each in turn, so that the machine's drift is the same in all. The times are the first's.
+/// Interleaves the cycles of several plans, so that changes in the machine's speed affect all equally. Uses the first
+/// plan's durations.
 pub(crate) async fn run_in_turn<const N: usize>(
     plans: [&Plan; N],
 ) -> Result<[CycleReport; N], CallError> {
@@ -53,7 +54,7 @@ pub(crate) async fn run_in_turn<const N: usize>(
     }))
 }
 
-/// The calls on one queue, and what they took.
+/// The requests for one queue, and their latencies.
 struct Cycle<'a> {
     plan: &'a Plan,
     send: Template,
@@ -74,7 +75,7 @@ impl<'a> Cycle<'a> {
         }
     }
 
-    /// What begins before `from` is not counted.
+    /// Runs one cycle. A cycle that starts before `from` is not counted.
     async fn turn(&mut self, connection: &mut Connection, from: Instant) -> Result<(), CallError> {
         send::stamp(&mut self.send, self.plan);
         let began = Instant::now();
@@ -84,7 +85,7 @@ impl<'a> Cycle<'a> {
         let received = Instant::now();
         let messages = messages(answer);
         if messages.is_empty() {
-            // Sent and not there within a second: the next turn sends another, and this one is not counted.
+            // The message did not arrive within a second. This cycle is not counted, and the next one sends another.
             return Ok(());
         }
         let request = delete_batch(&self.plan.endpoints[0], &self.url, &messages);

@@ -1,5 +1,5 @@
-//! GetRecords from the beginning of each shard to its end: how fast a backlog is read. One connection a shard, without a
-//! pause. Of the answers only what is needed to go on is looked at, and the records are counted.
+//! Measures how fast GetRecords reads a backlog from the start of each shard to its end, with one connection per shard.
+//! Records are only counted, and only the next iterator and the lag are parsed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,32 +11,32 @@ use super::Plan;
 use super::tail::iterator;
 use crate::http::{self, CallError, Connection};
 
-/// The most that one GetRecords gives.
+/// The maximum number of records per GetRecords.
 const RECORDS_MAX: usize = 10_000;
-/// What stands behind the records of an answer is shorter than this: an iterator of 512 characters, and names.
+/// An upper bound of the response bytes after the records: an iterator of 512 characters, and member names.
 const END_BYTES: usize = 1_024;
 
-/// How the records are asked for, and so answered.
+/// The encoding of requests and responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
     /// JSON: data in base64.
     Json,
-    /// CBOR: data as it is.
+    /// CBOR: raw data.
     Cbor,
 }
 
-/// What was read.
+/// The totals of a drain.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Drained {
     /// Records of all shards.
     pub(crate) records: u64,
-    /// Bytes of the answers' bodies.
+    /// Bytes of all response bodies.
     pub(crate) answer_bytes: u64,
-    /// From the first call to the last answer.
+    /// The time from the first request to the last response.
     pub(crate) time: Duration,
 }
 
-/// Reads the shards of the plan's stream, all at once. The first error ends it.
+/// Reads all shards of the plan's stream concurrently. Stops at the first error.
 pub(crate) async fn run(
     plan: &Plan,
     shards: &[String],
@@ -85,7 +85,8 @@ fn request(host: &str, iterator: &[u8], encoding: Encoding) -> Result<Vec<u8>, C
     }
     let length = u16::try_from(iterator.len())
         .map_err(|_| CallError::Malformed("invalid shard iterator"))?;
-    // A map of two: a text of 13 bytes, a text with its length in two bytes; a text of 5, a number in two bytes.
+    // A CBOR map of two entries: a 13-byte key with a string that has a two-byte length, and a 5-byte key with a
+    // two-byte integer.
     let mut body = b"\xa2\x6dShardIterator\x79".to_vec();
     body.extend_from_slice(&length.to_be_bytes());
     body.extend_from_slice(iterator);
@@ -100,7 +101,7 @@ pub(super) fn get_records(host: &str, iterator: &str) -> Vec<u8> {
     http::request(host, http::Api::Kinesis, "GetRecords", &body)
 }
 
-/// Whether nothing was behind the last record.
+/// Whether the response reports that no records follow.
 fn is_at_end(end: &[u8], encoding: Encoding) -> Result<bool, CallError> {
     let value = behind(end, b"MillisBehindLatest").ok_or(CallError::Malformed(
         "GetRecords returned no MillisBehindLatest",
@@ -111,7 +112,7 @@ fn is_at_end(end: &[u8], encoding: Encoding) -> Result<bool, CallError> {
     })
 }
 
-/// The iterator to go on with.
+/// The response's `NextShardIterator`.
 fn next_iterator(end: &[u8], encoding: Encoding) -> Result<&[u8], CallError> {
     let value = behind(end, b"NextShardIterator");
     let iterator = value.and_then(|value| match encoding {
@@ -119,7 +120,7 @@ fn next_iterator(end: &[u8], encoding: Encoding) -> Result<&[u8], CallError> {
             let text = value.strip_prefix(b"\":\"")?;
             text.get(..memchr::memchr(b'"', text)?)
         }
-        // A text with its length in one byte, or in two.
+        // A CBOR string with a length of one or two bytes.
         Encoding::Cbor => match value {
             [0x78, length, text @ ..] => text.get(..usize::from(*length)),
             [0x79, high, low, text @ ..] => {
@@ -133,7 +134,7 @@ fn next_iterator(end: &[u8], encoding: Encoding) -> Result<&[u8], CallError> {
     ))
 }
 
-/// What stands behind the last such name.
+/// The bytes after the last occurrence of `name`.
 fn behind<'a>(end: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let at = memchr::memmem::rfind(end, name)?;
     end.get(at + name.len()..)
@@ -144,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_an_answer_says_how_to_go_on() {
+    fn next_iterator_and_lag_are_parsed_from_the_response_tail() {
         let json = br#"..."}],"NextShardIterator":"AAAB+/=","MillisBehindLatest":1207}"#;
         assert_eq!(next_iterator(json, Encoding::Json).unwrap(), b"AAAB+/=");
         assert!(!is_at_end(json, Encoding::Json).unwrap());
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_in_cbor_holds_the_iterator_and_the_limit() {
+    fn cbor_request_contains_the_iterator_and_the_limit() {
         let request = request("h:1", b"abc", Encoding::Cbor).unwrap();
         let expected = b"\r\n\r\n\xa2\x6dShardIterator\x79\x00\x03abc\x65Limit\x19\x27\x10";
         assert!(request.ends_with(expected));

@@ -1,5 +1,5 @@
-//! Frames of an event stream (`application/vnd.amazon.eventstream`), cut out of the bytes as they come. Checksums are
-//! not looked at: what is measured is the server.
+//! Splits an event stream (`application/vnd.amazon.eventstream`) into frames. Checksums are not verified, to save CPU
+//! time for the server.
 
 use crate::http::CallError;
 
@@ -7,19 +7,19 @@ use crate::http::CallError;
 const PRELUDE_BYTES: usize = 12;
 /// The checksum at the end.
 const CHECKSUM_BYTES: usize = 4;
-/// No frame of an event is longer.
+/// The maximum frame size.
 const FRAME_BYTES_MAX: usize = 32 << 20;
 
-/// Bytes that came and are not yet frames.
+/// A buffer of received bytes that have not been returned as frames yet.
 #[derive(Default)]
 pub(crate) struct Frames {
     bytes: Vec<u8>,
-    /// Where the next frame begins.
+    /// The offset of the next frame.
     at: usize,
 }
 
 impl Frames {
-    /// Takes what came.
+    /// Appends received bytes.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         if self.at == self.bytes.len() {
             self.bytes.clear();
@@ -30,7 +30,7 @@ impl Frames {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// The payload of the next frame that is complete; an error if it is an exception.
+    /// The payload of the next complete frame. An exception frame is an error.
     pub(crate) fn next(&mut self) -> Result<Option<&[u8]>, CallError> {
         let frame = &self.bytes[self.at..];
         let Some(prelude) = frame.get(..PRELUDE_BYTES) else {
@@ -47,7 +47,7 @@ impl Frames {
         let (headers, payload) = frame[PRELUDE_BYTES..total - CHECKSUM_BYTES].split_at(headers);
         if memchr::memmem::find(headers, b":exception-type").is_some() {
             let body = String::from_utf8_lossy(payload).into_owned();
-            // The head of the answer was that of a success.
+            // The response head had status 200.
             return Err(CallError::Refused { status: 200, body });
         }
         Ok(Some(payload))
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_cut_wherever_the_bytes_were() {
+    fn frames_are_reassembled_from_any_chunking() {
         let bytes = [
             frame(":event-type", "one"),
             frame(":event-type", ""),
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_is_an_error_and_so_is_what_is_no_frame() {
+    fn exception_frames_and_malformed_frames_are_errors() {
         let mut frames = Frames::default();
         frames.push(&frame(":exception-type", "gone"));
         assert!(frames.next().unwrap_err().to_string().contains("gone"));

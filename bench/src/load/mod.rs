@@ -1,7 +1,7 @@
-//! The load: what runs against a server, and what is seen of it.
+//! The load generator: its workloads and their measurements.
 //!
-//! Every mode is a closed loop: a connection sends its next request when the last is answered. What is
-//! answered after the warm-up and before the end counts.
+//! Every mode is a closed loop: a connection sends its next request after the previous response. Only responses between
+//! the end of the warm-up and the end of the run are counted.
 
 pub(crate) mod cycle;
 pub(crate) mod drain;
@@ -27,23 +27,23 @@ use tokio::task::JoinSet;
 use crate::http::{Api, CallError, Connection};
 use crate::usage;
 
-/// After an error a connection waits this long, so that a server that is gone is not asked in a tight loop.
+/// The delay after an error, so that a server that is down is not called in a tight loop.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
 
-/// What is still in flight at the end gets this long, then it is dropped.
+/// How long requests in flight at the end may take before they are dropped.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The longest time that the histogram tells from longer ones.
+/// The largest latency that the histogram can distinguish.
 const LATENCY_US_MAX: u64 = 120_000_000;
 
-/// One load on one queue or stream.
+/// The parameters of one load on a queue, topic or stream.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// What the report is called.
+    /// The name of the report.
     pub(crate) name: String,
     /// Whether it is a queue, a topic or a stream.
     pub(crate) api: Api,
-    /// `host:port`; connections are dealt out to them in turn.
+    /// The servers as `host:port`. Connections are assigned to them round-robin.
     pub(crate) endpoints: Vec<String>,
     /// The name of the queue, or of the stream.
     pub(crate) queue: String,
@@ -51,25 +51,25 @@ pub(crate) struct Plan {
     pub(crate) connections: usize,
     /// Receiving connections, for the modes that receive.
     pub(crate) receivers: usize,
-    /// Messages, or records, a request.
+    /// Messages or records per request.
     pub(crate) batch: usize,
     /// Length of a body.
     pub(crate) message_bytes: usize,
-    /// For FIFO queues: message groups, used in turn.
+    /// For FIFO queues: the number of message groups, used round-robin.
     pub(crate) groups: Option<u64>,
     /// Messages sent and not yet received, for the steady mode.
     pub(crate) window: usize,
-    /// What is answered before this is over is not counted.
+    /// Responses during this initial period are not counted.
     pub(crate) warmup: Duration,
-    /// How long is counted.
+    /// The duration of the measurement.
     pub(crate) duration: Duration,
     /// Stop after this many messages, if that comes first.
     pub(crate) messages_max: Option<u64>,
-    /// The servers, for their CPU time.
+    /// The servers' process IDs, for measuring their CPU time.
     pub(crate) pids: Vec<u32>,
-    /// What signs the requests of the send mode, for servers that ask for it.
+    /// The access key that signs requests in the send mode, for servers that enforce authentication.
     pub(crate) key: Option<Credentials>,
-    /// Whether each of them signs an id of its own, as the SDKs for Java, Go and JavaScript do, and boto3 does not.
+    /// Whether each request signs its own invocation ID, as the SDKs for Java, Go and JavaScript do. boto3 does not.
     pub(crate) has_invocation_ids: bool,
 }
 
@@ -80,23 +80,23 @@ impl Plan {
     }
 }
 
-/// What was seen.
+/// The results of a load.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
     /// The plan's name.
     pub(crate) name: String,
-    /// Messages that were answered for.
+    /// The number of acknowledged messages.
     pub(crate) messages: u64,
-    /// Messages a second.
+    /// Messages per second.
     pub(crate) messages_per_s: f64,
-    /// Of what the mode measures: requests, or the way from send to receipt.
+    /// The latency of requests, or from send to receipt, depending on the mode.
     pub(crate) latency: Latency,
     /// Calls that failed.
     pub(crate) errors: u64,
-    /// The first of them.
+    /// The first error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) first_error: Option<String>,
-    /// CPU-seconds of the servers for 100,000 messages; absent if no server was named.
+    /// The servers' CPU seconds per 100,000 messages. Absent if no process ID was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cpu_s_per_100k: Option<f64>,
 }
@@ -115,18 +115,18 @@ impl Report {
 /// Percentiles, in microseconds.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) struct Latency {
-    /// Half were faster.
+    /// The median.
     pub(crate) p50_us: u64,
-    /// 99 of 100 were.
+    /// The 99th percentile.
     pub(crate) p99_us: u64,
-    /// 999 of 1,000 were.
+    /// The 99.9th percentile.
     pub(crate) p999_us: u64,
-    /// All were.
+    /// The maximum.
     pub(crate) max_us: u64,
 }
 
 impl Latency {
-    /// Of a histogram of microseconds.
+    /// Reads the percentiles from a histogram of microseconds.
     pub(crate) fn of(histogram: &Histogram<u64>) -> Self {
         Self {
             p50_us: histogram.value_at_quantile(0.5),
@@ -139,11 +139,11 @@ impl Latency {
 
 /// An empty histogram of microseconds, exact to three digits.
 pub(crate) fn histogram() -> Histogram<u64> {
-    // The bounds are constants that the library accepts; its only error is for bounds that it does not.
+    // The only possible error is for invalid bounds, and these are valid constants.
     Histogram::new_with_bounds(1, LATENCY_US_MAX, 3).unwrap_or_else(|_| unreachable!())
 }
 
-/// Where the connections of one load write down what they see.
+/// Collects the measurements of all connections of one load.
 pub(crate) struct Recorder {
     from: Instant,
     until: Instant,
@@ -156,7 +156,7 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    /// The clock of the plan starts now.
+    /// Starts the plan's clock.
     pub(crate) fn start(plan: &Plan) -> Self {
         let from = Instant::now() + plan.warmup;
         Self {
@@ -171,25 +171,25 @@ impl Recorder {
         }
     }
 
-    /// Asks for leave to send `count` messages: false when the time or the number is used up.
+    /// Reserves `count` messages to send. Returns false once the time or the message limit is exhausted.
     pub(crate) fn take(&self, count: usize) -> bool {
         Instant::now() < self.until
             && self.taken.fetch_add(count as u64, Ordering::Relaxed) < self.messages_max
     }
 
-    /// True until the end.
+    /// Whether the load's time has not ended yet.
     pub(crate) fn running(&self) -> bool {
         Instant::now() < self.until
     }
 
-    /// Messages that were answered for, at `done`.
+    /// Counts messages that were acknowledged at `done`.
     pub(crate) fn count(&self, done: Instant, messages: usize) {
         if done >= self.from && done < self.until {
             self.messages.fetch_add(messages as u64, Ordering::Relaxed);
         }
     }
 
-    /// A latency that ended at `done`.
+    /// Records the latency of an operation that ended at `done`.
     pub(crate) fn latency(&self, done: Instant, latency: Duration) {
         if done >= self.from && done < self.until {
             let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
@@ -197,13 +197,13 @@ impl Recorder {
         }
     }
 
-    /// A call that failed.
+    /// Records a failed call.
     pub(crate) fn error(&self, error: &CallError) {
         self.errors.fetch_add(1, Ordering::Relaxed);
         lock(&self.first_error).get_or_insert_with(|| error.to_string());
     }
 
-    /// Messages answered for so far.
+    /// The number of messages acknowledged so far.
     pub(crate) fn messages(&self) -> u64 {
         self.messages.load(Ordering::Relaxed)
     }
@@ -213,7 +213,7 @@ impl Recorder {
         tokio::time::sleep_until(self.from.into()).await;
         let cpu_before_s = usage::cpu_s(&plan.pids);
         let end: tokio::time::Instant = self.until.into();
-        // A fill ends when all is sent; a load by time ends at its end, and takes its CPU time there.
+        // A fill ends when all messages are sent. A timed load ends at its deadline, and its CPU time is sampled then.
         tokio::time::timeout_at(end, joined(&mut tasks)).await.ok();
         let ended = Instant::now().min(self.until);
         let cpu_s = usage::cpu_s(&plan.pids) - cpu_before_s;
@@ -238,7 +238,7 @@ impl Recorder {
     }
 }
 
-/// A connection that is made anew after an error, with a pause.
+/// A connection that reconnects after an error, with a delay.
 pub(crate) struct Line<'a> {
     endpoint: &'a str,
     connection: Option<Connection>,
@@ -292,14 +292,14 @@ async fn joined(tasks: &mut JoinSet<()>) {
     while tasks.join_next().await.is_some() {}
 }
 
-/// Nanoseconds on a clock of this process, for the time that a body carries.
+/// The process's monotonic time in nanoseconds, for timestamps in message bodies.
 pub(crate) fn now_ns() -> u64 {
     static BEGAN: OnceLock<Instant> = OnceLock::new();
     let began = BEGAN.get_or_init(Instant::now);
     u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// A number that no message of this or an earlier run had: for deduplication ids, and for keys of records.
+/// A number that is unique across runs, for deduplication IDs and partition keys.
 pub(crate) fn unique() -> u64 {
     static NEXT: OnceLock<AtomicU64> = OnceLock::new();
     let next = NEXT.get_or_init(|| {
@@ -312,7 +312,7 @@ pub(crate) fn unique() -> u64 {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    // A panic elsewhere leaves counters that are still counters.
+    // The counters remain valid after a panic in another thread.
     mutex
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner)

@@ -12,11 +12,10 @@ use crate::template::Template;
 /// The longest that SQS lets a receive wait.
 const WAIT_S: u64 = 20;
 
-/// Connections are made a few at a time, so that the server's queue of new ones does not overflow.
+/// The limit of concurrent connection attempts, so that the server's accept backlog does not overflow.
 const CONNECTING_MAX: usize = 32;
 
-/// Parks `plan.connections` polls; they are asked again when they end, until the set is dropped. Returns when
-/// every connection is made.
+/// Starts `plan.connections` long polls, and repeats each until the set is dropped. Returns when all are connected.
 pub(crate) async fn park(plan: &Plan) -> Result<JoinSet<Result<(), CallError>>, CallError> {
     let mut connections = JoinSet::new();
     let gate = Arc::new(Semaphore::new(CONNECTING_MAX));

@@ -1,5 +1,5 @@
-//! Writers at a steady pace, and for each shard a subscription: the time from put to push. HTTP/2 without TLS and without
-//! asking first, as the SDKs speak it to an endpoint that is `http://`.
+//! Measures the latency from put to push, with writers at a fixed rate and one subscription per shard. Uses HTTP/2 with
+//! prior knowledge and no TLS, as the SDKs do for an `http://` endpoint.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::tail::{Received, Record, writers};
 use super::{Plan, Recorder, Report};
 use crate::http::{self, Api, CallError};
 
-/// Runs the plan to its end: each of its connections puts a request every `every`, and the consumer has all shards pushed.
+/// Runs the plan. Each connection puts one request per `interval`, and the consumer subscribes to all shards.
 pub(crate) async fn run(
     plan: &Plan,
     consumer_arn: &str,
@@ -37,7 +37,7 @@ pub(crate) async fn run(
         tasks.spawn(async move {
             while recorder.running() {
                 if let Err(error) = subscription.next(&recorder).await {
-                    // It lasts for longer than any load, so that its end is an error, too.
+                    // A subscription outlasts any load, so its end is also an error.
                     recorder.error(&error);
                     return;
                 }
@@ -47,22 +47,22 @@ pub(crate) async fn run(
     Ok(recorder.finish(plan, tasks).await)
 }
 
-/// One shard, pushed.
+/// An enhanced fan-out subscription to one shard.
 struct Subscription {
-    /// The connection ends when nobody could send on it.
+    /// The connection closes when its last sender is dropped.
     _sender: http2::SendRequest<Full<Bytes>>,
     body: Incoming,
     frames: Frames,
 }
 
 impl Subscription {
-    /// Begins behind the last record. When this returns, what is put from then on is pushed.
+    /// Subscribes after the last record. Every record that is put after this returns is pushed.
     async fn open(endpoint: &str, consumer_arn: &str, shard: &str) -> Result<Self, CallError> {
         let stream = TcpStream::connect(endpoint).await?;
         stream.set_nodelay(true)?;
         let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
         let (mut sender, connection) = handshake.await.map_err(broken)?;
-        // Its errors come out of the body, too.
+        // Connection errors are also reported through the body.
         tokio::spawn(async move { connection.await.ok() });
         let body = json!({
             "ConsumerARN": consumer_arn,
@@ -95,7 +95,7 @@ impl Subscription {
         })
     }
 
-    /// Waits for more and writes down the records of all events in it.
+    /// Waits for more data, and records the latencies of all complete events.
     async fn next(&mut self, recorder: &Recorder) -> Result<(), CallError> {
         let frame = self.body.frame().await;
         let frame = frame.ok_or(CallError::Malformed("the subscription ended"))?;
@@ -112,7 +112,7 @@ impl Subscription {
     }
 }
 
-/// An event; the one that begins the answer holds nothing.
+/// A `SubscribeToShard` event. The initial response is an empty one.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Event<'a> {

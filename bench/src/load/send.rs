@@ -1,4 +1,4 @@
-//! SendMessage or SendMessageBatch, of topics Publish, and of streams PutRecord or PutRecords: the time from request to answer.
+//! Measures the request latency of SendMessage, SendMessageBatch, Publish, PutRecord or PutRecords.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,7 +29,7 @@ pub(crate) async fn paced(plan: &Plan, pause: Duration) -> Report {
     tokio::join!(recorder.finish(plan, timer), sending).0
 }
 
-/// The sending connections of a plan, for a caller who watches the recorder meanwhile.
+/// Starts a plan's sending connections, for a caller that watches the recorder.
 pub(crate) fn spawn(plan: &Plan, recorder: &Arc<Recorder>) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for index in 0..plan.connections {
@@ -42,21 +42,21 @@ pub(crate) fn spawn(plan: &Plan, recorder: &Arc<Recorder>) -> JoinSet<()> {
     tasks
 }
 
-/// Runs two plans in step: a connection sends its next request when its twin has its answer too. So both servers get as many requests,
-/// at the same moments, and gather them alike.
+/// Runs two plans in lockstep: each pair of connections waits for both responses before it sends again. Both servers
+/// then get the same requests at the same times, and batch them alike.
 pub(crate) async fn run_in_step(plans: [&Plan; 2]) -> [Report; 2] {
     let recorders = plans.map(|plan| Arc::new(Recorder::start(plan)));
     let mut tasks = JoinSet::new();
     for index in 0..plans[0].connections {
         let (plans, recorders) = (plans.map(Plan::clone), recorders.clone());
         tasks.spawn(async move {
-            // Each server is asked first by half of the connections.
+            // Half of the connections call each server first.
             let [mut one, mut other] = [index % 2, 1 - index % 2]
                 .map(|side| Sender::new(&plans[side], index, &recorders[side]));
             while tokio::join!(one.send(), other.send()) == (true, true) {}
         });
     }
-    // The first recorder has the tasks of both, and a recorder without any would end at once.
+    // The first recorder owns the tasks of both, and a recorder without tasks would finish immediately.
     let until_the_end =
         JoinSet::from_iter([tokio::time::sleep(plans[1].warmup + plans[1].duration)]);
     tokio::join!(
@@ -72,7 +72,7 @@ struct Sender<'a> {
     recorder: &'a Recorder,
     line: Line<'a>,
     template: Template,
-    /// Takes turns with that, where no request is like the one before.
+    /// A second template that alternates with the first, if consecutive requests must differ.
     other: Option<Template>,
 }
 
@@ -88,7 +88,7 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Sends one request. False if the plan is at its end.
+    /// Sends one request. Returns false if the plan has ended.
     async fn send(&mut self) -> bool {
         let (plan, recorder) = (self.plan, self.recorder);
         if !recorder.take(plan.batch) {
@@ -113,7 +113,7 @@ impl<'a> Sender<'a> {
     }
 }
 
-/// The request of a plan: single where its batch is one.
+/// The plan's request template. A batch size of one uses the non-batch action.
 pub(crate) fn template(plan: &Plan, endpoint: &str) -> Template {
     let fifo = plan.groups.is_some();
     let (name, bytes) = (&plan.queue, plan.message_bytes);
@@ -134,8 +134,8 @@ pub(crate) fn template(plan: &Plan, endpoint: &str) -> Template {
     }
 }
 
-/// Stamps every message of the request: the time, and for FIFO queues the next group and a new id; for streams a key that
-/// no record had, so that all shards get as much.
+/// Fills in the fields of every message: the timestamp, and for FIFO queues the next group and a new deduplication ID.
+/// Records get a unique partition key, so that shards are loaded evenly.
 pub(crate) fn stamp(template: &mut Template, plan: &Plan) {
     let now_ns = now_ns();
     for message in 0..plan.batch {
@@ -151,8 +151,7 @@ pub(crate) fn stamp(template: &mut Template, plan: &Plan) {
     }
 }
 
-/// Stamps requests for one message that differ in where they go and in nothing else, so that each is a retry
-/// of the others.
+/// Fills in the same message for several endpoints, so that each request is a retry of the others.
 pub(crate) fn stamp_alike(templates: &mut [Template], plan: &Plan, group: u64) {
     let (now_ns, id) = (now_ns(), unique());
     for template in templates {

@@ -1,7 +1,7 @@
-//! Send, or publish, and receive and delete, all at once and for as long as the plan says: the time from send to receipt.
+//! Measures the latency from send to receipt, while clients concurrently send or publish, receive and delete.
 //!
-//! Senders stop at a window of messages that are sent and not yet received: so the queue stays short, and
-//! the latency is that of the broker, not of a backlog. Receives and deletes are in batches.
+//! Senders are limited to a window of messages that have not been received yet. The queue stays short, so the latency
+//! is that of the broker and not of a backlog. Receives and deletes use batches.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -15,10 +15,11 @@ use super::{Line, Plan, Recorder, Report, now_ns, pause_for, send};
 use crate::http::{self, Api, CallError, has_failed_entry};
 use crate::template::{FIELD_DIGITS, Template, queue_url};
 
-/// The most that one ReceiveMessage gives.
+/// The maximum number of messages per ReceiveMessage.
 const RECEIVE_MAX: usize = 10;
 
-/// Long enough that an idle receiver costs nothing, short enough that the end of a load is not waited for.
+/// The long-poll wait: long enough that an idle receiver costs nothing, and short enough not to delay the end of a
+/// load.
 const WAIT_S: u64 = 1;
 
 /// Runs the plan to its end.
@@ -26,8 +27,8 @@ pub(crate) async fn run(plan: &Plan) -> Report {
     paced(plan, Duration::ZERO).await
 }
 
-/// The same for a topic whose messages come to each of these queues. What is received counts: of each message as many
-/// as there are queues, which is also how the window counts. Each queue has the plan's receivers.
+/// Like [`run`], for a topic that delivers to each of these queues. The results and the window count one message per
+/// queue. Each queue has the plan's number of receivers.
 pub(crate) async fn fan_out(plan: &Plan, queues: &[String]) -> Report {
     flow(plan, queues, Duration::ZERO).await
 }
@@ -37,7 +38,7 @@ pub(crate) async fn paced(plan: &Plan, pause: Duration) -> Report {
     flow(plan, std::slice::from_ref(&plan.queue), pause).await
 }
 
-/// Receives and deletes so many messages that wait, or as many of them as the plan has time for.
+/// Receives and deletes `messages` messages from a backlog, or as many as the plan's time allows.
 pub(crate) async fn consume(plan: &Plan, messages: u64) -> Report {
     let recorder = Arc::new(Recorder::start(plan));
     let mut tasks = JoinSet::new();
@@ -75,7 +76,7 @@ async fn flow(plan: &Plan, queues: &[String], pause: Duration) -> Report {
     recorder.finish(plan, tasks).await
 }
 
-/// A request takes as much of the window as will be received for it.
+/// Each request acquires one permit of the window for every delivery that it will cause.
 async fn sender(
     plan: &Plan,
     index: usize,
@@ -138,7 +139,7 @@ async fn receiver(
     window.close();
 }
 
-/// What is needed of a received message.
+/// The needed members of a received message.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Message<'a> {
@@ -149,7 +150,8 @@ pub(super) struct Message<'a> {
 }
 
 impl Message<'_> {
-    /// The time that the sender stamped, on this process's clock. It begins the text, which may be in a topic's document or an event.
+    /// The send time on this process's clock. It is at the start of the text, which may be wrapped in an SNS envelope
+    /// or an event.
     fn sent_ns(&self) -> u64 {
         let document = self.body.split_once("\"Message\" : \"");
         document
@@ -161,7 +163,7 @@ impl Message<'_> {
     }
 }
 
-/// The messages of an answer to ReceiveMessage; none where it holds none, or is not one.
+/// The messages of a ReceiveMessage response. Empty if it has none or cannot be parsed.
 pub(super) fn messages(answer: &[u8]) -> Vec<Message<'_>> {
     #[derive(Deserialize)]
     struct Answer<'a> {
@@ -174,7 +176,7 @@ pub(super) fn messages(answer: &[u8]) -> Vec<Message<'_>> {
         .unwrap_or_default()
 }
 
-/// DeleteMessageBatch for what was received.
+/// Encodes a DeleteMessageBatch request for the messages.
 pub(super) fn delete_batch(endpoint: &str, url: &str, messages: &[Message<'_>]) -> Vec<u8> {
     #[derive(Serialize)]
     #[serde(rename_all = "PascalCase")]

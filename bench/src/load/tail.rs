@@ -1,4 +1,4 @@
-//! Writers at a steady pace, and for each shard one who asks for what is new without a pause: the time from put to get.
+//! Measures the latency from put to get, with writers at a fixed rate and one reader per shard that polls continuously.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::{Line, Plan, Recorder, Report, now_ns, send};
 use crate::http::{self, Api, CallError};
 use crate::template::FIELD_DIGITS;
 
-/// Runs the plan to its end: each of its connections puts a request every `every`.
+/// Runs the plan. Each connection puts one request per `interval`.
 pub(crate) async fn run(
     plan: &Plan,
     shards: &[String],
@@ -33,7 +33,7 @@ pub(crate) async fn run(
     Ok(recorder.finish(plan, tasks).await)
 }
 
-/// The writers of a plan, who take the first call's turn at different moments.
+/// Starts the plan's writers, staggered evenly across the interval.
 pub(super) fn writers(plan: &Plan, recorder: &Arc<Recorder>, every: Duration) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for index in 0..plan.connections {
@@ -73,7 +73,7 @@ async fn reader(endpoint: &str, mut iterator: String, recorder: &Recorder) {
     }
 }
 
-/// When an answer or an event came, on both clocks.
+/// When a response or an event arrived, as an `Instant` and in the nanoseconds of message timestamps.
 pub(super) struct Received {
     at: Instant,
     at_ns: u64,
@@ -87,7 +87,7 @@ impl Received {
         }
     }
 
-    /// Writes down what its records took.
+    /// Records the latency of each record.
     pub(super) fn record(&self, records: &[Record<'_>], recorder: &Recorder) {
         for record in records {
             let digits = record.data.get(..FIELD_DIGITS);
@@ -111,7 +111,7 @@ struct Answer<'a> {
     next_shard_iterator: Cow<'a, str>,
 }
 
-/// What is needed of a record: the base64 of its data, which begins with the time.
+/// The base64 data of a record, which starts with its send time.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Record<'a> {
@@ -119,7 +119,7 @@ pub(super) struct Record<'a> {
     data: Cow<'a, str>,
 }
 
-/// Where to read a shard from.
+/// Gets a shard iterator.
 pub(super) async fn iterator(
     endpoint: &str,
     stream: &str,

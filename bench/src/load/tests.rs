@@ -1,5 +1,4 @@
-//! Every mode against a queue, or a stream, in memory behind the reference's own HTTP, so that the generator is tested
-//! without the broker.
+//! Tests every mode against an in-memory queue or stream behind the reference server's HTTP layer, without the broker.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,7 +11,7 @@ use super::{Plan, cycle, drain, parked, send, steady, tail};
 use crate::http::Api;
 use crate::reference::{Bare, Handler, serve};
 
-/// One queue. A message that is received stands aside until it is deleted; nothing comes back.
+/// An in-memory queue. A received message stays hidden until it is deleted, and is never redelivered.
 #[derive(Clone, Default)]
 struct Memory(Arc<Mutex<Queue>>);
 
@@ -98,7 +97,7 @@ impl Queue {
 #[derive(Clone, Default)]
 struct Shard(Arc<Mutex<Vec<Value>>>);
 
-/// What one GetRecords gives, so that reading takes several.
+/// The page size of GetRecords, small enough that reading takes several calls.
 const GIVEN_MAX: usize = 70;
 
 impl Handler for Shard {
@@ -126,7 +125,8 @@ impl Handler for Shard {
             "GetRecords" => {
                 let from: usize = input["ShardIterator"].as_str().unwrap().parse().unwrap();
                 let next = (from + GIVEN_MAX).min(records.len());
-                // Written out, in the broker's order: the generator looks behind the records.
+                // Serialized by hand in the broker's member order, because the generator parses only what follows the
+                // records.
                 let (given, behind) = (json!(records[from..next]), next < records.len());
                 let answer = format!(
                     "{{\"Records\":{given},\"NextShardIterator\":\"{next}\",\"MillisBehindLatest\":{}}}",
@@ -169,7 +169,7 @@ fn plan(endpoint: String) -> Plan {
 }
 
 #[tokio::test]
-async fn sends_are_answered_and_counted() {
+async fn acknowledged_sends_are_counted() {
     let plan = Plan {
         batch: 10,
         ..plan(endpoint(Bare).await)
@@ -182,7 +182,7 @@ async fn sends_are_answered_and_counted() {
 }
 
 #[tokio::test]
-async fn a_load_by_number_sends_exactly_that_many() {
+async fn load_with_a_message_limit_sends_exactly_that_many() {
     let memory = Memory::default();
     let plan = Plan {
         batch: 10,
@@ -198,19 +198,19 @@ async fn a_load_by_number_sends_exactly_that_many() {
 }
 
 #[tokio::test]
-async fn servers_in_step_get_as_many_requests() {
+async fn lockstep_servers_get_equal_numbers_of_requests() {
     let memories = [Memory::default(), Memory::default()];
     let one = plan(endpoint(memories[0].clone()).await);
     let other = plan(endpoint(memories[1].clone()).await);
     let reports = send::run_in_step([&one, &other]).await;
     assert!(reports.iter().all(|r| r.errors == 0 && r.messages > 0));
     let [first, second] = memories.map(|memory| memory.0.lock().unwrap().waiting.len());
-    // The two times end a moment apart.
+    // The two plans end at slightly different times.
     assert!(first.abs_diff(second) <= one.connections);
 }
 
 #[tokio::test]
-async fn what_is_sent_steadily_is_received_and_deleted_and_the_window_holds() {
+async fn steady_load_receives_and_deletes_messages_within_the_window() {
     let memory = Memory::default();
     let plan = plan(endpoint(memory.clone()).await);
     let report = steady::run(&plan).await;
@@ -218,11 +218,14 @@ async fn what_is_sent_steadily_is_received_and_deleted_and_the_window_holds() {
     let queue = memory.0.lock().unwrap();
     assert!(report.messages > 0 && report.messages <= queue.deleted);
     assert!(queue.waiting.len() <= plan.window);
-    assert!(report.latency.max_us < 60_000_000, "a latency, not a clock");
+    assert!(
+        report.latency.max_us < 60_000_000,
+        "a duration, not a timestamp"
+    );
 }
 
 #[tokio::test]
-async fn a_cycle_calls_each_once() {
+async fn cycle_measures_send_receive_and_delete() {
     let memory = Memory::default();
     let report = cycle::run(&plan(endpoint(memory.clone()).await))
         .await
@@ -233,7 +236,7 @@ async fn a_cycle_calls_each_once() {
 }
 
 #[tokio::test]
-async fn polls_are_parked_on_connections_of_their_own() {
+async fn each_long_poll_uses_its_own_connection() {
     let polls = parked::park(&plan(endpoint(Memory::default()).await))
         .await
         .unwrap();
@@ -241,7 +244,7 @@ async fn polls_are_parked_on_connections_of_their_own() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_there_is_an_error_and_no_message() {
+async fn unreachable_server_counts_errors_and_no_messages() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     drop(listener);
@@ -270,7 +273,7 @@ async fn records_are_put_and_read_to_the_end() {
 }
 
 #[tokio::test]
-async fn what_is_put_at_a_pace_is_read_by_who_asks_without_pause() {
+async fn tail_reader_receives_records_put_at_a_fixed_rate() {
     let shard = Shard::default();
     let plan = Plan {
         api: Api::Kinesis,
@@ -281,5 +284,8 @@ async fn what_is_put_at_a_pace_is_read_by_who_asks_without_pause() {
     let report = report.await.unwrap();
     assert_eq!((report.errors, report.first_error), (0, None));
     assert!(report.messages > 0 && report.messages <= shard.0.lock().unwrap().len() as u64);
-    assert!(report.latency.max_us < 60_000_000, "a latency, not a clock");
+    assert!(
+        report.latency.max_us < 60_000_000,
+        "a duration, not a timestamp"
+    );
 }

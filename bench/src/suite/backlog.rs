@@ -27,7 +27,7 @@ const RESTART: Duration = Duration::from_secs(20);
 const STANDARD_SLOWER: f64 = 1.20;
 const FIFO_SLOWER: f64 = 1.30;
 
-/// For how many seconds they are compared.
+/// The duration of the comparison, in seconds.
 const COMPARED_S: u64 = 20;
 
 /// Connections that fill a queue, each with batches of ten.
@@ -36,7 +36,7 @@ const FILL_CONNECTIONS: usize = 24;
 /// A fill that takes longer than this has failed.
 const FILL_TIMEOUT: Duration = Duration::from_secs(1800);
 
-/// How often a fill says how far it is.
+/// The interval between progress reports of a fill.
 const PROGRESS: Duration = Duration::from_secs(10);
 
 pub(super) async fn standard(bench: &mut Bench) -> Result<(), String> {
@@ -132,7 +132,7 @@ pub(super) async fn fill(
     });
     let report = recorder.finish(&plan, send::spawn(&plan, &recorder)).await;
     progress.abort();
-    // What the broker could not take at once was not sent again: the backlog may be a little short.
+    // Rejected sends are not retried, so the backlog may be slightly short.
     let filled = report.messages;
     bench.table.load(report);
     if filled * 100 >= messages * 99 {
@@ -144,7 +144,7 @@ pub(super) async fn fill(
     }
 }
 
-/// One client's calls on either queue, in turn.
+/// Compares one client's interleaved calls on the two queues.
 async fn compare(
     bench: &Bench,
     node: &[Server],
@@ -163,7 +163,7 @@ async fn compare(
         .into())
 }
 
-/// How many messages the broker says are waiting.
+/// The number of visible messages that the broker reports.
 pub(super) async fn waiting(node: &Server, queue: &str) -> Result<u64, String> {
     const WAITING: &str = "ApproximateNumberOfMessages";
     let url = queue_url(&node.http, queue);

@@ -8,7 +8,7 @@ use super::repair::p99_during;
 use super::server::Server;
 use super::{Bench, create};
 
-/// One sender each. Together their parts cover all 24 partitions.
+/// The number of queues, each with one sender. Together they cover all 24 partitions.
 const QUEUES: usize = 8;
 const SLOWER_MAX: f64 = 1.5;
 

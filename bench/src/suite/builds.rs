@@ -1,4 +1,5 @@
-//! What a change gains: two builds under the same loads, in turn. One run of each differs by more than most changes do.
+//! Compares two builds under the same loads, in alternating runs. A single pair of runs varies by more than most
+//! changes do.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::load::{Plan, Report, send, steady};
 const PAIRS: usize = 8;
 const PAIRS_QUICK: usize = 2;
 
-/// What a round measures, one after the other.
+/// The loads of one round, in order.
 const LOADS: [&str; 3] = [
     "SendMessage",
     "SendMessageBatch of 10",
@@ -26,7 +27,7 @@ pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
     for (who, is_cluster) in [("one node", false), ("three nodes", true)] {
         let mut rounds = [Vec::new(), Vec::new()];
         for pair in 0..(if bench.quick { PAIRS_QUICK } else { PAIRS }) {
-            // Each is first as often as second: a round also pays for what the one before has left to the disk.
+            // Alternate which build runs first, because a round also pays for the disk writes left by the previous one.
             for side in [pair % 2, 1 - pair % 2] {
                 rounds[side].push(round(bench, &binaries[side], is_cluster).await?);
             }
@@ -45,7 +46,7 @@ pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// Each round has nodes of its own: two starts of one program can differ for as long as they run.
+/// Each round starts new nodes, because two processes of the same binary can differ in speed for their whole lifetime.
 async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report; 3], String> {
     let home = bench.home("builds");
     let nodes = bench.nodes_at(binary, &home, is_cluster).await?;

@@ -1,6 +1,7 @@
-//! Delivery streams: how fast records get into a store, against how fast a stream takes them, and what streams at rest cost.
+//! Firehose delivery streams: their throughput into an object store compared with a Kinesis stream's, and their cost
+//! when idle.
 //!
-//! The store is a server of this process that takes objects and forgets them, so that it is never what is slow.
+//! The store is a server in this process that discards objects, so that it is never the bottleneck.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,33 +24,33 @@ use crate::usage;
 
 pub(super) const FIREHOSE: &str = "Firehose_20150804";
 const KINESIS: &str = "Kinesis_20131202";
-/// Connections that put records, and records that each brings at once.
+/// The number of connections that put records, and the records per request.
 const CALLERS: usize = 16;
 pub(super) const BATCH: usize = 500;
-/// What was taken must be in the store by then.
+/// Accepted records must reach the store within this time.
 const ARRIVAL_MAX: Duration = Duration::from_secs(120);
 pub(super) const RATE_MIN_MB: f64 = 100.0;
-/// Of the rate at which a stream takes records.
+/// The target, as a fraction of a Kinesis stream's ingest rate.
 const PART_MIN: f64 = 0.5;
 const IDLE_STREAMS: usize = 1_000;
 const IDLE_PERCENT_MAX: f64 = 2.0;
 
-/// More memory while the store is away: what waits is on the disk.
+/// The allowed memory growth while the store is down. The backlog must stay on disk.
 const AWAY_MIB_MAX: f64 = 64.0;
 
-/// A store that takes objects and forgets them.
+/// An object store that discards what it receives.
 #[derive(Clone, Default)]
 pub(super) struct Store {
-    /// Bytes of all objects that came.
+    /// The total size of the received objects.
     bytes: Arc<AtomicU64>,
-    /// It refuses everything.
+    /// While this is set, all requests fail.
     is_away: Arc<AtomicBool>,
-    /// Has the records of each object, if anybody wants to know.
+    /// If set, tracks the records of each object.
     objects: Option<Objects>,
 }
 
 impl Store {
-    /// One that knows which records came.
+    /// Creates a store that tracks the received records.
     pub(super) fn reading(objects: Objects) -> Self {
         Self {
             objects: Some(objects),
@@ -61,7 +62,7 @@ impl Store {
         self.is_away.store(is_away, Ordering::Relaxed);
     }
 
-    /// Takes objects until it is dropped with the runtime. Gives its address.
+    /// Starts serving until the runtime is dropped. Returns the address.
     pub(super) async fn open(&self) -> Result<String, String> {
         let listener = TcpListener::bind("127.0.0.1:0").await;
         let listener = listener.map_err(|error| error.to_string())?;
@@ -80,7 +81,7 @@ impl Store {
         const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nETag: \"a\"\r\nContent-Length: 0\r\n\r\n";
         const REFUSAL: &[u8] = b"HTTP/1.1 503 Away\r\nContent-Length: 0\r\n\r\n";
         let mut stream = BufReader::with_capacity(1 << 20, stream);
-        // One for all objects, so that the store is not what is slow.
+        // One buffer for all objects, so that the store is not the bottleneck.
         let mut kept = Vec::new();
         loop {
             let mut head = Vec::new();
@@ -114,7 +115,7 @@ impl Store {
     }
 }
 
-/// Waits until so many bytes have come.
+/// Waits until the store has received `bytes` bytes.
 async fn arrive(store: &Store, bytes: u64) -> Result<(), String> {
     let begun = Instant::now();
     while store.bytes.load(Ordering::Relaxed) < bytes {
@@ -136,7 +137,7 @@ pub(super) fn request(host: &str, target: &str, body: &Value) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Puts records for some time. Gives how many bytes were taken, and how many a second.
+/// Puts records for the given time. Returns the number of accepted bytes, and their rate.
 async fn put(host: &str, target: &str, body: &Value, time: Duration) -> Result<(u64, f64), String> {
     let request: Arc<[u8]> = request(host, target, body).into();
     let begun = Instant::now();
@@ -188,7 +189,7 @@ pub(super) async fn make_streams(
     Ok(())
 }
 
-/// By which a node finds the store.
+/// The settings that point a node at the store.
 pub(super) fn settings_of(address: &str) -> [(&str, &str); 4] {
     [
         ("AWS_ENDPOINT_URL_S3", address),
@@ -204,7 +205,7 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
     let settings = settings_of(&address);
     let node = bench.node_with("delivery/node", &settings).await?;
     let time = bench.seconds(10, 3);
-    // Letters x in base64.
+    // Repeated `x` characters in base64.
     let data = "eHh4".repeat(MESSAGE_BYTES / 3) + "eA==";
     create(&node.http, "bench", STREAM_SHARDS).await?;
     let records: Vec<Value> = (0..BATCH)
@@ -243,7 +244,7 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
     idle(bench, &settings).await
 }
 
-/// While the store refuses everything, and after it.
+/// Measures the node while the store is down, and as it catches up afterwards.
 async fn away(
     bench: &mut Bench,
     node: &Server,

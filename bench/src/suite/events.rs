@@ -10,7 +10,7 @@ use crate::http::{self, Api, Connection};
 use crate::load::{Plan, steady};
 use crate::template::queue_arn;
 
-/// Of the rate of `Publish`.
+/// The target, as a fraction of the `Publish` rate.
 const TARGET: f64 = 0.70;
 const RULE_COUNTS: [usize; 2] = [1, 300];
 const RECEIVERS: usize = 16;

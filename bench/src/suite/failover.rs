@@ -1,8 +1,8 @@
-//! How long a client's sends pause when a node dies or stands still.
+//! Measures how long sends stall when a node is killed or paused.
 //!
-//! Every client sends one message after another and, when a call fails or takes too long, tries the same
-//! message on the next node at once, as an SDK behind a list of endpoints does. The figure is the longest time
-//! between two acknowledged sends of any client, over every node in turn.
+//! Each client sends messages sequentially. When a call fails or times out, it immediately retries the message on the
+//! next node, as an SDK with a list of endpoints does. The result is the longest gap between two acknowledged sends of
+//! any client, over a failure of each node.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,28 +17,28 @@ use crate::http::Connection;
 use crate::load::{Plan, send};
 use crate::template::Template;
 
-/// Clients of each kind of queue, dealt out over the nodes.
+/// The number of clients per queue type, distributed across the nodes.
 const CLIENTS: usize = 6;
 
-/// A call without an answer is tried elsewhere after this. A paused node's connections stay open, so this is
-/// a part of the pause that its clients see.
+/// After this timeout, a call is retried on another node. A paused node's connections stay open, so it is included in
+/// the gap that its clients see.
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// When no node takes a call, a client waits this long before it goes round again.
+/// The delay after a call has failed on every node.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 const KILLED_STANDARD: Duration = Duration::from_millis(300);
 const KILLED_FIFO: Duration = Duration::from_secs(1);
 const PAUSED: Duration = Duration::from_millis(1500);
 
-/// What all clients of one queue share.
+/// The state that all clients of one queue share.
 struct Watch {
     stop: AtomicBool,
     acknowledged: AtomicU64,
     clients: Vec<Mutex<Gap>>,
 }
 
-/// One client's acknowledgements.
+/// The gaps between one client's acknowledgements.
 struct Gap {
     last: Instant,
     longest: Duration,
@@ -93,7 +93,7 @@ pub(super) async fn failover(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// The longest pause of each queue over a failure of every node in turn.
+/// Fails each node in sequence, and returns the longest gap of each queue.
 async fn each_node(
     bench: &Bench,
     nodes: &mut [Server],
@@ -131,7 +131,7 @@ fn figure(bench: &mut Bench, name: &str, measured: Duration, target: Duration) {
     });
 }
 
-/// Sends until it is told to stop; every message is tried until it is acknowledged.
+/// Sends until it is stopped. Every message is retried until it is acknowledged.
 async fn client(plan: &Plan, index: usize, watch: &Watch) {
     let templates: Vec<Template> = plan
         .endpoints
@@ -141,8 +141,8 @@ async fn client(plan: &Plan, index: usize, watch: &Watch) {
     let mut node = index % templates.len();
     let mut connection = None;
     while !watch.stop.load(Ordering::Relaxed) {
-        // Stamped once a message, so that a retry carries the same deduplication id; the URL names the node
-        // that a request goes to, so there is a copy for each.
+        // Filled in once per message, so that a retry has the same deduplication ID. The queue URL names the node, so
+        // there is one request for each.
         let mut requests = templates.clone();
         send::stamp_alike(&mut requests, plan, index as u64);
         let mut attempts = 0;
@@ -204,12 +204,12 @@ impl Watch {
         gap.last = Instant::now();
     }
 
-    /// Forgets the pauses so far. The last acknowledgement stays: a pause begins there.
+    /// Resets the longest gaps. The time of the last acknowledgement stays, because the current gap starts there.
     fn forget(&self) {
         (0..CLIENTS).for_each(|index| self.gap(index).longest = Duration::ZERO);
     }
 
-    /// The longest pause of any client since, one that still lasts included.
+    /// The longest gap of any client since the reset, including one that is still open.
     fn longest(&self) -> Duration {
         let of_client = |index| {
             let gap = self.gap(index);
@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_that_still_lasts_counts() {
+    fn longest_gap_includes_an_ongoing_one() {
         let watch = Watch::new();
         (0..CLIENTS).for_each(|index| watch.acknowledge(index));
         watch.forget();
@@ -234,7 +234,7 @@ mod tests {
         watch.acknowledge(3);
         assert!(
             watch.longest() >= Duration::from_secs(2),
-            "an ended pause is remembered"
+            "a completed gap still counts"
         );
         watch.forget();
         assert!(watch.longest() < Duration::from_secs(1));

@@ -1,6 +1,8 @@
-//! Functions: how soon one has a message, how many invocations there are in a second, and what mappings at rest cost.
+//! Lambda functions: the latency from send to invocation, the invocation rate, and the cost of idle event source
+//! mappings.
 //!
-//! The function is this very binary, and does nothing; its supervisor is `levada functions run`. Both share the machine with the nodes.
+//! The function is this binary in its no-op mode, supervised by `levada functions run`. Both share the machine with the
+//! nodes.
 
 use std::time::{Duration, Instant};
 
@@ -18,18 +20,18 @@ use crate::http::{self, Api, Connection};
 use crate::template::queue_url;
 use crate::usage;
 
-/// From a send to the function's start.
+/// The target latency from a send to the function's start.
 const ONE_US_MAX: u64 = 5_000;
 const THREE_US_MAX: u64 = 10_000;
-/// Between two sends of a client that waits for nothing.
+/// The delay between two sends in the latency measurement.
 const PAUSE: Duration = Duration::from_millis(20);
 const PER_S_MIN: f64 = 5_000.0;
 const MESSAGES_PER_S_MIN: f64 = 100_000.0;
 const MAPPINGS: usize = 1_000;
 const IDLE_PERCENT_MAX: f64 = 2.0;
-/// Processes of the function.
+/// The number of function processes.
 const WORKERS: &str = "8";
-/// An event that does not come by then is lost.
+/// An event that takes longer than this is considered lost.
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
 
 pub(super) async fn functions(bench: &mut Bench) -> Result<(), String> {
@@ -48,7 +50,7 @@ pub(super) async fn functions(bench: &mut Bench) -> Result<(), String> {
     latency(bench, &cluster, "three nodes", THREE_US_MAX).await
 }
 
-/// A function that runs, and what it tells.
+/// A running function, and the socket that receives its reports.
 struct Running {
     supervisor: Server,
     told: UdpSocket,
@@ -76,7 +78,7 @@ impl Running {
         Ok(Self { supervisor, told })
     }
 
-    /// How many records the next event had, and how long it was on its way, in microseconds.
+    /// Returns the next event's record count, and its latency in microseconds.
     async fn next(&self) -> Result<(u64, u64), String> {
         let mut told = [0; 16];
         let received = tokio::time::timeout(ARRIVAL_MAX, self.told.recv(&mut told)).await;
@@ -93,7 +95,7 @@ impl Running {
     }
 }
 
-/// A call of a service that speaks `rest-json`.
+/// Calls a service of the REST-JSON protocol.
 pub(super) async fn call(node: &Server, path: &str, body: &Value) -> Result<Value, String> {
     let (host, body) = (&node.http, body.to_string());
     let request = format!(
@@ -111,7 +113,7 @@ pub(super) async fn call(node: &Server, path: &str, body: &Value) -> Result<Valu
     serde_json::from_slice(&answer).map_err(|error| error.to_string())
 }
 
-/// Gives a function a queue, as soon as the function is known.
+/// Creates an event source mapping from a queue, retrying until the function exists.
 async fn give(node: &Server, function: &str, queue: &str, batch: u32) -> Result<(), String> {
     let mapping = json!({
         "FunctionName": function,
@@ -149,7 +151,7 @@ async fn latency(
             .await
             .map_err(|error| error.to_string())?;
         let (_, us) = running.next().await?;
-        // The first ones find processes that have just begun.
+        // The first invocations are skipped, because they reach processes that have just started.
         if number >= 20 {
             took.record(us).map_err(|error| error.to_string())?;
         }
@@ -166,7 +168,7 @@ async fn latency(
     Ok(())
 }
 
-/// How fast a function does a backlog.
+/// Measures how fast a function processes a backlog.
 async fn throughput(
     bench: &mut Bench,
     node: &[Server],
@@ -183,7 +185,7 @@ async fn throughput(
     let pids = [node[0].pid(), running.supervisor.pid()];
     let (since, cpu_s, first) = (Instant::now(), pids.map(|pid| usage::cpu_s(&[pid])), done);
     let mut invocations = 0;
-    // The rest of a backlog comes in smaller batches, and what is lost of what is told must not matter.
+    // Stop at 90 %: the end of a backlog arrives in smaller batches, and some reports may be lost.
     while done < messages * 9 / 10 {
         done += running.next().await?.0;
         invocations += 1;

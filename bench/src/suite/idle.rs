@@ -1,4 +1,4 @@
-//! What a cluster costs that does nothing, and how soon one is there.
+//! The CPU usage of an idle cluster, and its startup time.
 
 use std::time::{Duration, Instant};
 
@@ -8,16 +8,16 @@ use super::{Bench, create};
 use crate::load::{Plan, parked};
 use crate::usage;
 
-/// CPU of a node at rest, in per cent of a core.
+/// The target CPU usage of an idle node, in percent of a core.
 const IDLE_PERCENT: f64 = 3.0;
 
-/// Parked polls, over all nodes.
+/// The number of idle long polls, across all nodes.
 const PARKED: usize = 1000;
 
-/// Process times come in hundredths of a second: below this, two samples of 15 s are the same.
+/// Process times have a resolution of 10 ms, so smaller differences between two samples of 15 s are noise.
 const DIFFERENCE_PERCENT: f64 = 0.5;
 
-/// A poll waits 20 s, so what is measured within that is parked polls and nothing else.
+/// Shorter than a long poll's 20 s, so that no poll ends during the sample.
 const SAMPLE: Duration = Duration::from_secs(15);
 
 const READY_ONE: Duration = Duration::from_secs(1);
@@ -60,7 +60,7 @@ pub(super) async fn idle(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// The CPU of the busiest node over some time, in per cent of a core.
+/// The CPU usage of the busiest node over the given time, in percent of a core.
 pub(super) async fn sample(nodes: &[Server], time: Duration) -> f64 {
     let used = || {
         nodes

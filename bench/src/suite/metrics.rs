@@ -1,4 +1,4 @@
-//! Metrics of many queues over time: what an hour of them takes in memory, and how soon a day of one is there.
+//! CloudWatch metrics of many queues: the memory that an hour of them uses, and the latency of querying a day of one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use crate::load::histogram;
 use crate::usage;
 
 const QUEUES: u64 = 10_000;
-/// What each has a value of in every minute.
+/// The metrics for which each queue has a value every minute.
 const NAMES: [&str; 6] = [
     "ApproximateAgeOfOldestMessage",
     "ApproximateNumberOfMessagesVisible",
@@ -23,12 +23,12 @@ const NAMES: [&str; 6] = [
     "NumberOfMessagesSent",
     "NumberOfMessagesDeleted",
 ];
-/// Values of a request, as many as AWS takes.
+/// The number of values per request, which is AWS's limit.
 const VALUES: u64 = 1_000;
 const CALLERS: usize = 4;
 const HOUR: u64 = 60;
 const DAY: u64 = 24 * HOUR;
-/// Queues that have a whole day, as many as stand together on the disk.
+/// The number of queues with a whole day of values: as many as are stored together on disk.
 const DAILY: u64 = 11;
 const QUESTIONS: u32 = 200;
 
@@ -40,7 +40,7 @@ pub(super) async fn metrics(bench: &mut Bench) -> Result<(), String> {
     let node = bench.node("metrics").await?;
     let before = usage::resident_mib(node.pid());
     let now = minute();
-    // What is older than the hour is put away when the node's first minute has ended.
+    // Values older than an hour are flushed to disk at the end of the node's first minute.
     fill(&node, DAILY, now - now % HOUR - DAY..now - now % HOUR).await?;
     let begun = Instant::now();
     fill(&node, queues, now - HOUR..now).await?;
@@ -110,7 +110,7 @@ fn value(metric: u64, minute: u64) -> Value {
     })
 }
 
-/// The median and the 99th of a hundred, in microseconds.
+/// Returns the p50 and p99 latencies, in microseconds.
 async fn read_a_day(node: &Server, end: u64) -> Result<(u64, u64), String> {
     let opened = Connection::open(&node.http).await;
     let mut connection = opened.map_err(|error| error.to_string())?;

@@ -1,8 +1,8 @@
-//! The suite behind `scripts/bench`: every figure that the project promises, in one run on one machine, with
-//! the reference beside it.
+//! The suite behind `scripts/bench`: measures all of the project's performance targets in one run on one machine,
+//! alongside the reference server.
 //!
-//! A scenario starts its own servers and ends them; the suite's directory is removed at the end, also after
-//! a Ctrl-C. One that cannot be run is reported and the others go on.
+//! Each scenario starts and stops its own servers. The suite's directory is removed at the end, even after Ctrl-C. A
+//! scenario that fails is reported, and the others still run.
 
 mod backlog;
 mod backup;
@@ -43,10 +43,10 @@ use crate::usage;
 use server::Server;
 use table::{Figure, Table, ms};
 
-/// Sending connections of the throughput figures.
+/// The number of sending connections in throughput measurements.
 const CONNECTIONS: usize = 64;
 
-/// The message of all figures.
+/// The message size of all measurements.
 const MESSAGE_BYTES: usize = 1024;
 
 /// These run only when specified by name: four need other programs, and one takes an hour.
@@ -58,7 +58,7 @@ const BY_NAME: [&str; 5] = [
     "delivery-outage",
 ];
 
-/// Every scenario by its name, in the order in which they run.
+/// All scenarios, in the order in which they run.
 pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "one",
@@ -198,21 +198,21 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
 ];
 
-/// How to run.
+/// The options of the suite.
 pub(crate) struct Options {
-    /// The broker.
+    /// The path of the broker's binary.
     pub(crate) binary: PathBuf,
-    /// Another build of it, to compare with.
+    /// Another build of the broker, to compare with.
     pub(crate) old_binary: Option<PathBuf>,
-    /// Where the suite makes its directory.
+    /// The parent of the suite's temporary directory.
     pub(crate) directory: PathBuf,
-    /// Use shorter runs and smaller backlogs: for a look, not for a record.
+    /// Use shorter runs and smaller backlogs. The results are only indicative.
     pub(crate) quick: bool,
-    /// Names of scenarios; all where empty.
+    /// The scenarios to run. Empty means all.
     pub(crate) scenarios: Vec<String>,
 }
 
-/// What the scenarios share.
+/// The state that the scenarios share.
 struct Bench {
     binary: PathBuf,
     old_binary: Option<PathBuf>,
@@ -222,7 +222,7 @@ struct Bench {
 }
 
 impl Bench {
-    /// A directory of its own for a scenario.
+    /// A scenario's own directory.
     fn home(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
@@ -231,7 +231,7 @@ impl Bench {
         self.node_with(name, &[]).await
     }
 
-    /// A node with these settings.
+    /// Starts a node with these settings.
     async fn node_with(&self, name: &str, settings: &[(&str, &str)]) -> Result<Server, String> {
         let mut node = Server::node(&self.binary, &self.home(name), settings)?;
         node.ready().await?;
@@ -242,7 +242,7 @@ impl Bench {
         self.cluster_with(name, &[]).await
     }
 
-    /// A cluster of nodes with these settings.
+    /// Starts a cluster with these settings.
     async fn cluster_with(
         &self,
         name: &str,
@@ -253,7 +253,7 @@ impl Bench {
         Ok(nodes)
     }
 
-    /// One node or three, of any build and in any directory.
+    /// Starts one node or three, with the given binary and directory.
     async fn nodes_at(
         &self,
         binary: &Path,
@@ -273,7 +273,7 @@ impl Bench {
         for node in nodes {
             node.ready().await?;
         }
-        // Leaders spread over the nodes after the first elections; the figures are those of a settled cluster.
+        // Leaders are rebalanced after the first elections, and measurements need a settled cluster.
         tokio::time::sleep(Duration::from_secs(if self.quick { 1 } else { 3 })).await;
         Ok(())
     }
@@ -304,7 +304,7 @@ impl Bench {
         });
     }
 
-    /// A figure: a time that may be so many times another one, which has a name.
+    /// Reports a latency that may be at most `limit` times a named baseline.
     fn slower(&mut self, name: String, us: u64, (what, before_us): (&str, u64), limit: f64) {
         let times = us as f64 / before_us.max(1) as f64;
         self.table.figure(Figure {
@@ -320,7 +320,7 @@ impl Bench {
         });
     }
 
-    /// A plan with what all figures have in common.
+    /// A plan with the defaults that all measurements share.
     fn plan(&self, name: &str, servers: &[Server], queue: &str) -> Plan {
         Plan {
             name: name.to_owned(),
@@ -343,7 +343,7 @@ impl Bench {
     }
 }
 
-/// Runs the scenarios and prints the table; an error if one could not be run.
+/// Runs the scenarios and prints the table. Fails if any scenario could not be run.
 pub(crate) async fn run(options: Options) -> Result<(), String> {
     let names = chosen(&options.scenarios)?;
     let directory = tempfile::Builder::new()
@@ -369,7 +369,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
         if let Err(reason) = result {
             bench.table.failure(name, &reason);
         }
-        // The next one has the disk to itself.
+        // Frees the disk space for the next scenario.
         std::fs::remove_dir_all(home).ok();
     }
     let quick = if bench.quick {
@@ -377,7 +377,8 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     } else {
         ""
     };
-    // A busy host costs a server that syncs more than it costs the reference, so even ratios depend on it.
+    // A busy hypervisor slows a server that syncs more than it slows the reference, so steal time affects even the
+    // ratios.
     let stolen = usage::stolen_s().zip(stolen_before);
     let stolen = stolen.map_or_else(String::new, |(after, before)| {
         let cores = (after - before) / begun.elapsed().as_secs_f64();
@@ -454,7 +455,7 @@ fn chosen(names: &[String]) -> Result<Vec<&'static str>, String> {
         .collect())
 }
 
-/// Creates a queue; a FIFO queue in high-throughput mode, where groups do not share a limit.
+/// Creates a queue. A FIFO queue uses high-throughput mode, in which groups do not share a limit.
 async fn create(server: &Server, queue: &str) -> Result<(), String> {
     let attributes = if queue.ends_with(".fifo") {
         json!({
@@ -480,7 +481,7 @@ async fn delete(server: &Server, queue: &str) -> Result<(), String> {
         .map_err(|error| format!("DeleteQueue {queue}: {error}"))
 }
 
-/// Processor, cores and kernel: what a figure is worth nothing without.
+/// Describes the processor, cores and kernel, to accompany the results.
 fn machine() -> String {
     let read = |path: &str| std::fs::read_to_string(Path::new(path)).unwrap_or_default();
     let cpu = read("/proc/cpuinfo");
@@ -501,7 +502,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scenarios_are_chosen_by_name_and_run_in_their_order() {
+    fn scenarios_are_selected_by_name_and_run_in_suite_order() {
         let names = |names: &[&str]| {
             names
                 .iter()

@@ -1,8 +1,8 @@
-//! A store that is down for an hour, as records go on coming: what that costs a node, how fast it catches up, and that each record
-//! is then in one object, once.
+//! An object store is down for an hour while records continue to arrive. Measures the node's resource usage and how
+//! fast it catches up, and checks that each record ends up in exactly one object.
 //!
-//! Records have numbers, and the store reads them in the objects that it takes. They come slower than they could, so that a disk
-//! holds what waits: `OUTAGE_MINUTES` and `OUTAGE_MB_S` say for how long and how fast.
+//! Records are numbered, and the store parses the numbers from its objects. The rate is limited so that the backlog
+//! fits on a disk: `OUTAGE_MINUTES` and `OUTAGE_MB_S` set the duration and the rate.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,23 +23,23 @@ use crate::http::Connection;
 use crate::usage;
 
 const MINUTES_DEFAULT: u32 = 60;
-/// An hour of it is 11 GB.
+/// The default rate, which amounts to 11 GB in an hour.
 const MB_S_DEFAULT: u32 = 3;
-/// A record begins with its number.
+/// The length of the number at the start of a record.
 const NUMBER_LEN: usize = 15;
 const FILLER: [u8; MESSAGE_BYTES - NUMBER_LEN] = [b'x'; MESSAGE_BYTES - NUMBER_LEN];
-/// The store is tried at least every two minutes, and then takes what has waited.
+/// The time limit for catching up. The node retries the store at least every two minutes, and then uploads its backlog.
 const CAUGHT_UP_MAX: Duration = Duration::from_secs(600);
 const SAMPLE_EVERY: Duration = Duration::from_secs(60);
-/// More memory than when the store had been away for a minute.
+/// The allowed memory growth after the first minute of the outage.
 const MORE_MIB_MAX: f64 = 64.0;
 
-/// The numbers of the records in each object. An object that is written again takes its own place.
+/// The record numbers in each object. Writing an object again replaces it.
 #[derive(Clone, Default)]
 pub(super) struct Objects(Arc<Mutex<HashMap<String, Vec<u32>>>>);
 
 impl Objects {
-    /// Takes an object; none whose records are not as they were put.
+    /// Records an object. Fails if any of its records is corrupt.
     pub(super) fn take(&self, key: String, body: &[u8]) -> Result<(), String> {
         let (records, []) = body.as_chunks::<MESSAGE_BYTES>() else {
             return Err(format!("{key} ends with a truncated record"));
@@ -60,7 +60,7 @@ impl Objects {
         objects.values().map(Vec::len).sum()
     }
 
-    /// How many of the first so many records are in no object, and how many in more than one place.
+    /// Of the first `count` records, returns how many are missing and how many are duplicated.
     fn judge(&self, count: usize) -> (usize, usize) {
         let objects = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut times = vec![0_u8; count];
@@ -75,7 +75,7 @@ impl Objects {
     }
 }
 
-/// Puts the next batch. Gives the number of the record behind it.
+/// Puts the next batch, and returns the next record number.
 async fn put(connection: &mut Connection, host: &str, first: usize) -> Result<usize, String> {
     let filler = "x".repeat(FILLER.len());
     let record = |number: usize| json!({ "Data": STANDARD.encode(format!("{number:0NUMBER_LEN$}{filler}")) });
@@ -91,7 +91,7 @@ async fn put(connection: &mut Connection, host: &str, first: usize) -> Result<us
     }
 }
 
-/// What a node uses, once a minute.
+/// Samples of a node's resource usage, one per minute.
 struct Samples {
     begun: Instant,
     due: Duration,
@@ -126,7 +126,7 @@ impl Samples {
         self.due += SAMPLE_EVERY;
     }
 
-    /// Of a core, since the beginning.
+    /// The CPU usage since the start, in percent of a core.
     fn percent(&self, node: &Server) -> f64 {
         let used_s = usage::cpu_s(&[node.pid()]) - self.cpu_s;
         100.0 * used_s / self.begun.elapsed().as_secs_f64()
@@ -163,7 +163,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
     let mut ticks = interval(Duration::from_secs_f64(every_s));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut count = 0;
-    // Records arrive before the store goes away.
+    // Wait for the first object before the outage starts.
     while objects.count() == 0 {
         ticks.tick().await;
         count = put(&mut connection, &node.http, count).await?;
@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_found_once_or_missed() {
+    fn missing_and_duplicated_records_are_counted() {
         let objects = Objects::default();
         let body = |numbers: &[usize]| {
             let records = numbers
@@ -246,7 +246,7 @@ mod tests {
         };
         objects.take("a".into(), &body(&[0, 1])).unwrap();
         objects.take("b".into(), &body(&[2])).unwrap();
-        // The same object again, after an answer that was lost.
+        // The same object again, as after a lost response.
         objects.take("b".into(), &body(&[2])).unwrap();
         assert_eq!((objects.count(), objects.judge(3)), (3, (0, 0)));
         objects.take("c".into(), &body(&[1, 4])).unwrap();

@@ -1,20 +1,20 @@
-//! Two servers compared over rounds that they ran in turn, so that the machine's changing speed cancels out.
+//! Compares two servers over interleaved rounds, so that changes in the machine's speed cancel out.
 
 use crate::load::Report;
 
-/// The geometric mean of some ratios, in which twice and half cancel out, and its standard error.
+/// The geometric mean of some ratios, and its standard error.
 pub(super) struct Ratio {
     pub(super) mean: f64,
     pub(super) error: f64,
 }
 
 impl Ratio {
-    /// Of messages a second, round by round.
+    /// The ratio of message rates, paired by round.
     pub(super) fn of_rates(rounds: &[Report], base: &[Report]) -> Self {
         Self::of_pairs(rounds, base, |report| report.messages_per_s)
     }
 
-    /// Of CPU time a message, round by round. Not a number where the system does not tell that time.
+    /// The ratio of CPU time per message, paired by round. NaN if the system does not report CPU time.
     pub(super) fn of_cpu(rounds: &[Report], base: &[Report]) -> Self {
         Self::of_pairs(rounds, base, |report| {
             report.cpu_s_per_100k.unwrap_or(f64::NAN)
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn twice_and_half_cancel_out_and_leave_doubt() {
+    fn ratio_is_the_geometric_mean_with_its_standard_error() {
         assert_eq!(Ratio::of(&[2.0, 0.5]).to_string(), "100 ± 69 %");
         assert_eq!(Ratio::of(&[2.0, 0.5, 2.0, 0.5]).to_string(), "100 ± 40 %");
         assert_eq!(Ratio::of(&[1.2; 8]).to_string(), "120 ± 0 %");

@@ -1,5 +1,5 @@
-//! The `receipt` scenario: the time from a send to its receipt by a long poll, with one message in flight.
-//! The baseline is a send at the same pace to a queue without consumers.
+//! The `receipt` scenario: the time from a send to its receipt by a long poll, with one message in flight. The baseline
+//! is a send at the same rate to a queue without consumers.
 
 use std::time::Duration;
 

@@ -14,7 +14,7 @@ use super::{Bench, create};
 use crate::http::{CallError, Connection};
 use crate::load::{Plan, send};
 
-/// Together their parts cover all 24 partitions.
+/// The number of queues. Together they cover all 24 partitions.
 const QUEUES: usize = 8;
 const BACKLOG_MESSAGE_BYTES: usize = 16 * 1024;
 const BACKLOG_MIB: usize = 2_048;

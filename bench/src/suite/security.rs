@@ -1,4 +1,4 @@
-//! What safety costs: callers who prove who they are, and encrypted disks, each against the same without.
+//! The cost of authentication and of encryption at rest, each compared with a node without it.
 
 use std::slice;
 use std::time::Duration;
@@ -14,29 +14,30 @@ use crate::http::{self, Api, Connection};
 use crate::load::{Plan, Report, send};
 use crate::template::queue_url;
 
-/// The least that is left of the rate without.
+/// The target, as a fraction of the rate without the feature.
 const PART_MIN: f64 = 0.90;
 
-/// The machine's speed drifts by more than a key costs. So two rounds that follow each other are compared, short ones, many times.
+/// The machine's speed drifts by more than authentication costs, so many pairs of short consecutive rounds are
+/// compared.
 const PAIRS: usize = 41;
 const PAIRS_QUICK: usize = 5;
 const ROUND: Duration = Duration::from_millis(800);
 const WARMUP: Duration = Duration::from_millis(200);
 
-/// The master key of disks that are deleted within the hour.
+/// The master key of the benchmark's temporary disks. It is not a secret.
 pub(super) const MASTER_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 const ROOT_KEY: &str = "AKIABENCHBENCHBENCH0";
 const ROOT_SECRET: &str = "a-secret-of-a-node-that-is-there-for-a-minute";
 
-/// Of a node whose callers must prove who they are.
+/// The settings of a node that enforces authentication.
 pub(super) const ROOT_SETTINGS: [(&str, &str); 3] = [
     ("LEVADA_AUTH", "enforce"),
     ("LEVADA_ROOT_ACCESS_KEY", ROOT_KEY),
     ("LEVADA_ROOT_SECRET_KEY", ROOT_SECRET),
 ];
 
-/// The root's key there.
+/// The root access key of such a node.
 pub(super) fn root() -> Credentials {
     Credentials {
         access_key: ROOT_KEY.to_owned(),
@@ -47,7 +48,7 @@ pub(super) fn root() -> Credentials {
 
 const MODE_PATH: &str = "/_levada/auth/mode";
 
-/// What the user may do.
+/// The benchmark user's policy.
 const POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sqs:SendMessage","Resource":"*"}]}"#;
 
 pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
@@ -76,10 +77,11 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// The CPU time that a request takes more at the second node, which enforces keys, than at the first, which is open.
+/// The extra CPU time per request on the second node, which enforces authentication, compared with the first, which
+/// does not.
 ///
-/// Both are loaded in step, so that the machine's drift and the size of their batches are the same in both. Two processes of one program differ by as much as a
-/// key costs: the caller has them change places.
+/// Both are loaded in lockstep, so that they see the same machine drift and batch sizes. Two processes of one binary
+/// differ by as much as authentication costs, so the caller also swaps their roles.
 async fn more_cpu_us(
     bench: &Bench,
     nodes: [&Keyed; 2],
@@ -93,7 +95,7 @@ async fn more_cpu_us(
         ..plan
     });
     let [without, with] = send::run_in_step([&without, &with]).await;
-    // Else a backlog grows, and is written in bursts that fall on some rounds and not on others.
+    // Otherwise a backlog grows, and its write bursts hit only some of the rounds.
     for node in nodes {
         let url = queue_url(&node.server.http, queue);
         node.sqs("DeleteQueue", &json!({"QueueUrl": url})).await?;
@@ -103,7 +105,7 @@ async fn more_cpu_us(
     }
     let both = with.cpu_s_per_100k.zip(without.cpu_s_per_100k);
     let (with, without) = both.ok_or("the nodes' CPU time is not known")?;
-    // Seconds for 100,000 requests are tens of microseconds for one.
+    // Converts seconds per 100,000 requests to microseconds per request.
     Ok(10.0 * (with - without))
 }
 
@@ -129,7 +131,7 @@ impl Mode {
     }
 }
 
-/// A node that has a user, and the user's key.
+/// A node with an IAM user, and that user's access key.
 struct Keyed {
     server: Server,
     key: Credentials,
@@ -142,7 +144,7 @@ impl Keyed {
         Ok(Self { server, key })
     }
 
-    /// Puts the node into a mode, and creates the queue of a load that is signed by the user.
+    /// Sets the node's auth mode, creates a queue, and returns a plan that signs as the user.
     async fn plan(&self, bench: &Bench, mode: Mode, queue: &str) -> Result<Plan, String> {
         let request = format!(
             "POST {MODE_PATH} HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\n\r\n{}",
@@ -208,11 +210,12 @@ const fn pair_count(bench: &Bench) -> usize {
     if bench.quick { PAIRS_QUICK } else { PAIRS }
 }
 
-/// Both loads in turn, so that both have what the machine gives; the median pair counts. `plain` names the first.
+/// Alternates both loads, so that they see the same machine speed, and reports the median pair. `plain` is the name of
+/// the first.
 async fn in_turn(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
     let mut pairs = Vec::new();
     for pair in 0..pair_count(bench) {
-        // Each is first as often as second: a round also pays for what the one before has left to write.
+        // Alternate which load runs first, because a round also pays for the disk writes left by the previous one.
         pairs.push(if pair % 2 == 0 {
             [send::run(&without).await, send::run(&with).await]
         } else {
@@ -241,7 +244,7 @@ async fn in_turn(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
     bench.table.load(with);
 }
 
-/// The values that a quarter, a half and three quarters are below. Not numbers, if there are none.
+/// The three quartiles. NaN if there are no values.
 fn quartiles(mut values: Vec<f64>) -> [f64; 3] {
     values.sort_by(f64::total_cmp);
     [1, 2, 3].map(|nth| {
@@ -251,7 +254,7 @@ fn quartiles(mut values: Vec<f64>) -> [f64; 3] {
     })
 }
 
-/// A user with a policy; its key.
+/// Creates a user with a policy, and returns its access key.
 async fn make_user(server: &Server, root: &Credentials) -> Result<Credentials, String> {
     iam(server, root, "CreateUser", "").await?;
     let policy = format!("&PolicyName=bench&PolicyDocument={}", http::encoded(POLICY));
@@ -271,7 +274,7 @@ async fn make_user(server: &Server, root: &Credentials) -> Result<Credentials, S
     })
 }
 
-/// A call of IAM about the user.
+/// Calls an IAM action on the user.
 async fn iam(
     server: &Server,
     root: &Credentials,
@@ -283,7 +286,7 @@ async fn iam(
     signed_call(server, "iam", request.as_bytes(), root).await
 }
 
-/// A request to IAM, to be signed.
+/// Encodes an unsigned IAM request.
 pub(super) fn iam_request(host: &str, form: &str) -> String {
     format!(
         "POST / HTTP/1.1\r\nHost: {host}\r\nContent-Type: {}\r\n\r\n{form}&Version=2010-05-08",

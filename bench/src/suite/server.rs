@@ -1,5 +1,5 @@
-//! The processes that the suite measures: nodes of Levada, the reference and other brokers, each on a free port with
-//! its directory and its log under the suite's. Dropping one kills it.
+//! The processes that the suite measures: Levada nodes, the reference server and other brokers. Each has a free port,
+//! and its data and log under the suite's directory. Dropping one kills it.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -12,33 +12,34 @@ use std::time::{Duration, Instant};
 
 use crate::http::{CallError, Connection};
 
-/// Below the ports of outgoing connections: one of those may take a server's port before it listens, or connect to itself.
+/// Below the ephemeral port range, in which an outgoing connection could take a server's port before it listens, or
+/// connect to itself.
 const PORTS: Range<u32> = 10_000..20_000;
 
-/// A node that takes longer than this to be ready is not waited for.
+/// The time limit for a node to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// How often a starting server is asked whether it is ready: the grain of the start figures.
+/// The interval between readiness checks, which is the resolution of startup measurements.
 const READY_POLL: Duration = Duration::from_millis(5);
 
-/// A paused server accepts connections and never answers.
+/// The timeout of a readiness check, because a paused server accepts connections and never responds.
 const READY_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a node may take to end when it is asked to.
+/// The time limit for a graceful shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where Levada and the reference say that they are ready.
+/// The readiness endpoint of Levada and the reference server.
 const READY_PATH: &str = "/health/ready";
 
-/// How many lines of its log a server that failed is quoted with.
+/// The number of log lines in the error of a failed server.
 const LOG_LINES_QUOTED: usize = 15;
 
 /// As the value of a cluster's setting, gives each node its own free address.
 pub(super) const FREE_ADDRESS: &str = "FREE_ADDRESS";
 
-/// One process.
+/// A server process.
 pub(crate) struct Server {
-    /// `host:port` of its HTTP.
+    /// Its HTTP address, as `host:port`.
     pub(crate) http: String,
     program: PathBuf,
     arguments: Vec<String>,
@@ -49,7 +50,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// The reference, from this very binary.
+    /// Starts the reference server from this binary.
     pub(crate) async fn reference(directory: &Path) -> Result<Self, String> {
         let http = free_address()?;
         let program = std::env::current_exe()
@@ -62,7 +63,7 @@ impl Server {
         Ok(server)
     }
 
-    /// A program that is none of ours; not yet ready.
+    /// Starts any other program, without waiting for it to be ready.
     pub(crate) fn foreign(
         address: &str,
         program: &Path,
@@ -75,7 +76,7 @@ impl Server {
         Self::spawn(address.to_owned(), program, arguments, owned(settings), log)
     }
 
-    /// A single durable node on an empty directory, with these settings; not yet ready.
+    /// Starts a single durable node on an empty directory, without waiting for it to be ready.
     pub(crate) fn node(
         binary: &Path,
         directory: &Path,
@@ -91,7 +92,7 @@ impl Server {
         Self::spawn(http.clone(), program, arguments, environment, log)
     }
 
-    /// Three nodes of a new cluster, with these settings; not yet ready.
+    /// Starts the three nodes of a new cluster, without waiting for them to be ready.
     pub(crate) fn cluster(
         binary: &Path,
         directory: &Path,
@@ -174,7 +175,7 @@ impl Server {
         self.child.id()
     }
 
-    /// Waits until the server says that it is ready; the time since it was started.
+    /// Waits until the server is ready, and returns the time since its start.
     pub(crate) async fn ready(&mut self) -> Result<Duration, String> {
         let request = format!("GET {READY_PATH} HTTP/1.1\r\nHost: {}\r\n\r\n", self.http);
         while self.started.elapsed() < READY_TIMEOUT {
@@ -208,13 +209,13 @@ impl Server {
         ))
     }
 
-    /// kill -9, and the process is gone when this returns.
+    /// Sends SIGKILL, and waits for the process to exit.
     pub(crate) fn kill(&mut self) {
         self.child.kill().ok();
         self.child.wait().ok();
     }
 
-    /// Asks it to end, and waits until it has.
+    /// Requests a graceful shutdown, and waits for the process to exit.
     pub(crate) fn stop(&mut self) -> Result<(), String> {
         self.signal("TERM")?;
         let asked = Instant::now();
@@ -258,7 +259,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // A program that is built to be profiled (`scripts/guide`) writes its profile when it ends by itself.
+        // A build with profiling (`scripts/guide`) writes its profile only if it exits normally.
         if std::env::var_os("LLVM_PROFILE_FILE").is_some()
             && matches!(self.child.try_wait(), Ok(None))
         {
@@ -306,7 +307,7 @@ pub(super) fn stdout_of(command: &mut Command) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// A port that was free a moment ago, and another one each time.
+/// An address with a port that was just free. Each call returns a different one.
 pub(super) fn free_address() -> Result<String, String> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
     let count = PORTS.end - PORTS.start;
@@ -321,7 +322,7 @@ pub(super) fn free_address() -> Result<String, String> {
 
 fn configuration(data: &Path, http: &str, peer: &str, peers: &[String]) -> String {
     let mut text = String::new();
-    // Writing to a string does not fail; and a path, as a literal string of TOML, needs no escapes.
+    // Writing to a string cannot fail. The path is a TOML literal string, so it needs no escaping.
     writeln!(text, "data_dir = '{}'", data.display()).ok();
     writeln!(text, "[http]\nlisten = \"{http}\"").ok();
     writeln!(text, "[peers]\nlisten = \"{peer}\"\nmembers = {peers:?}").ok();
@@ -333,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_configuration_names_every_member() {
+    fn configuration_lists_every_member() {
         let peers = ["127.0.0.1:1".to_owned(), "127.0.0.1:2".to_owned()];
         let text = configuration(Path::new("d/data"), "127.0.0.1:9", &peers[0], &peers);
         assert_eq!(
@@ -344,7 +345,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_ends_is_reported_with_its_log() {
+    async fn server_that_exits_is_reported_with_its_log() {
         let directory = tempfile::tempdir().unwrap();
         let arguments = vec!["-c".to_owned(), "echo no such option; exit 3".to_owned()];
         let log = directory.path().join("log");

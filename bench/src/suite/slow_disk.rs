@@ -1,4 +1,5 @@
-//! Sends where the disk is the bound and not the processors. The library of the chaos tests delays each sync.
+//! Send throughput when the disk is the bottleneck rather than the CPU. The chaos tests' preload library delays each
+//! sync.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,10 +11,10 @@ use crate::load::{Plan, send};
 
 const SHIM: &str = include_str!("../../../tests/chaos/shim.c");
 
-/// How many milliseconds longer a sync takes, and whether all nodes share a disk that does one at a time.
+/// The extra milliseconds per sync, and whether all nodes share a disk that runs one sync at a time.
 const DISKS: [(u64, bool); 3] = [(4, false), (10, false), (2, true)];
 
-/// So few callers leave the processors idle, as nodes do that have a machine each.
+/// Few enough connections to leave the CPU idle, as it would be with one machine per node.
 const FEW_CONNECTIONS: usize = 16;
 
 pub(super) async fn slow_disk(bench: &mut Bench) -> Result<(), String> {

@@ -1,24 +1,24 @@
-//! What the suite found: the figures with their targets, and every load with its percentiles, as Markdown.
+//! The suite's results as Markdown: the measurements with their targets, and every load with its percentiles.
 
 use std::fmt::Write as _;
 
 use crate::load::Report;
 
-/// One figure of the project.
+/// A measured value and its target.
 pub(crate) struct Figure {
     /// What was measured.
     pub(crate) name: String,
-    /// With its unit.
+    /// The value, with its unit.
     pub(crate) measured: String,
-    /// What it should be.
+    /// The target value.
     pub(crate) target: String,
     /// Whether the target is met, or `None` if there is no target.
     pub(crate) met: Option<bool>,
-    /// As a part of what the reference did in the same run, where there is such a thing.
+    /// The value as a fraction of the reference server's in the same run, if there is one.
     pub(crate) ratio: Option<f64>,
 }
 
-/// Everything found so far.
+/// All results so far.
 #[derive(Default)]
 pub(crate) struct Table {
     figures: Vec<Figure>,
@@ -27,7 +27,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Adds a figure, and shows it as progress.
+    /// Adds a measurement, and prints it as progress.
     pub(crate) fn figure(&mut self, figure: Figure) {
         let verdict = match figure.met {
             Some(true) => format!(" (target {}): met", figure.target),
@@ -38,7 +38,7 @@ impl Table {
         self.figures.push(figure);
     }
 
-    /// Adds a load, and shows it as progress.
+    /// Adds a load, and prints it as progress.
     pub(crate) fn load(&mut self, report: Report) {
         eprintln!("   {}", crate::json(&report));
         self.loads.push(report);
@@ -55,7 +55,7 @@ impl Table {
         self.failures.is_empty()
     }
 
-    /// The whole as Markdown.
+    /// Renders all results as Markdown.
     pub(crate) fn markdown(&self) -> String {
         // Writing to a string does not fail.
         let mut text = String::from("| metric | measured | target | met | of the reference |\n");
@@ -113,7 +113,7 @@ fn errors(load: &Report) -> String {
     }
 }
 
-/// Microseconds as milliseconds, with as many digits as say something.
+/// Formats microseconds as milliseconds, with two decimals below 10 ms and one above.
 pub(crate) fn ms(us: u64) -> String {
     let ms = us as f64 / 1000.0;
     if ms < 10.0 {
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_has_a_line_for_each_figure() {
+    fn table_has_one_row_per_measurement() {
         let mut table = Table::default();
         table.figure(Figure {
             name: "send".to_owned(),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn milliseconds_keep_their_meaning() {
+    fn milliseconds_are_formatted_with_enough_precision() {
         assert_eq!((ms(420).as_str(), ms(12_345).as_str()), ("0.42", "12.3"));
     }
 }

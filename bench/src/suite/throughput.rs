@@ -1,4 +1,5 @@
-//! How much, and how fast: sends and batches against the reference, one client alone, and a steady flow.
+//! Queue throughput and latency: single and batched sends compared with the reference, a single client, and a steady
+//! flow.
 
 use std::fs::File;
 use std::io::Write;
@@ -10,27 +11,27 @@ use super::table::{Figure, ms};
 use super::{Bench, CONNECTIONS, create, delete};
 use crate::load::{Latency, Plan, Report, histogram, send, steady};
 
-/// The targets, as parts of the reference's messages a second.
+/// The targets, as fractions of the reference server's message rate.
 const THREE_SEND: f64 = 0.22;
 const THREE_BATCH: f64 = 0.13;
 
-/// Receives and deletes, as a part of sends; all in batches of ten.
+/// The target rate of receiving and deleting, as a fraction of the send rate. All use batches of ten.
 const CONSUME: f64 = 0.60;
 
-/// One client's SendMessage on one node.
+/// The target median latency of one client's SendMessage on one node.
 const LATENCY_P50_US: u64 = 600;
 
-/// Send, receive and delete on three nodes.
+/// The target rate of sending, receiving and deleting on three nodes.
 const STEADY_PER_S: f64 = 12_000.0;
 const STEADY_P50_US: u64 = 10_000;
 
-/// Receives are in batches of ten, so a few connections carry what 64 senders send.
+/// Receives use batches of ten, so a few connections keep up with 64 senders.
 pub(super) const STEADY_RECEIVERS: usize = 12;
 
-/// Twelve thousand messages a second that take 10 ms each are 120 on their way.
+/// At 12,000 messages per second and 10 ms each, 120 messages are in flight.
 pub(super) const STEADY_WINDOW: usize = 128;
 
-/// How often the bare file is written and synced, for comparison with one client's latency.
+/// The number of writes and syncs of a plain file, as a baseline for one client's latency.
 const SYNCS: usize = 500;
 
 pub(super) async fn one(bench: &mut Bench) -> Result<(), String> {
@@ -45,8 +46,8 @@ pub(super) async fn three(bench: &mut Bench) -> Result<(), String> {
     compare(bench, &nodes, "three nodes", 10, Some(THREE_BATCH)).await
 }
 
-/// The same load on the reference and on the subject in turn, so that both have what the machine gives; the
-/// median round of each counts.
+/// Alternates the same load between the reference and the subject, so that both see the same machine speed. Reports the
+/// median round of each.
 async fn compare(
     bench: &mut Bench,
     subject: &[Server],
@@ -67,7 +68,7 @@ async fn compare(
             ..bench.plan(&format!("reference, {what}"), &reference, "bench")
         };
         theirs.push(send::run(&plan).await);
-        // A queue for each round: what the earlier rounds left is not in the way.
+        // A new queue for each round, so that earlier messages do not interfere.
         let queue = format!("bench-{batch}-{round}");
         create(&subject[0], &queue).await?;
         let plan = Plan {
@@ -93,7 +94,7 @@ async fn compare(
     Ok(())
 }
 
-/// The round in the middle by throughput.
+/// The round with the median throughput.
 pub(super) fn median(mut rounds: Vec<Report>) -> Report {
     rounds.sort_by(|a, b| a.messages_per_s.total_cmp(&b.messages_per_s));
     let middle = rounds.len() / 2;
@@ -135,7 +136,7 @@ pub(super) async fn latency(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// What the disk alone takes: 4 KiB appended to a file and synced, again and again.
+/// The disk's own latency: repeatedly appends 4 KiB to a file and syncs it.
 fn bare_sync(directory: &Path) -> std::io::Result<Latency> {
     let mut file = File::create(directory.join("bare"))?;
     let mut histogram = histogram();
@@ -195,7 +196,7 @@ pub(super) async fn consume(bench: &mut Bench) -> Result<(), String> {
                 &queue,
             )
         };
-        // What the warm-up has sent stays, so that no poll waits at the end.
+        // The messages of the warm-up stay in the queue, so that no poll has to wait at the end.
         receives.push(steady::consume(&plan, sent.messages).await);
         sends.push(sent);
         delete(&nodes[0], &queue).await?;

@@ -1,5 +1,5 @@
-//! Cameras: what fifty of them cost a node, how soon a fragment is kept and with a reader, and how long it takes to find a moment in
-//! hours of video.
+//! Video streams: a node's resource usage with fifty cameras, the latency until a fragment is persisted and reaches a
+//! reader, and the seek time in hours of video.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -19,21 +19,21 @@ use super::table::{Figure, ms};
 use crate::usage;
 
 const CAMERAS: usize = 50;
-/// What a camera of 4 Mbit/s sends in a second, and with a key frame how often.
+/// The data rate of a 4 Mbit/s camera, and its key frame interval.
 const CAMERA_BYTES_PER_S: usize = 500_000;
 const FRAGMENT_SECS: usize = 2;
 const FRAMES_PER_S: usize = 5;
 const MEMORY_MIB_MAX: f64 = 1_024.0;
 const SEEK_US_MAX: u64 = 100_000;
 const WATCHED_US_MAX: u64 = 1_000_000;
-/// Bytes of the video that is searched.
+/// The size of the video that is used for seeks.
 const ARCHIVE_BYTES: usize = 10_000_000_000;
 const ARCHIVE_QUICK_BYTES: usize = 1_000_000_000;
-/// Fragments that are sent before the first of them is said to be kept.
+/// The number of fragments that may be sent before the first is acknowledged as persisted.
 const AHEAD: usize = 4;
 const SEEKS: usize = 200;
 const ANSWER_MAX: Duration = Duration::from_secs(30);
-/// Stands in an answer behind each fragment.
+/// The tag that follows each fragment in a GetMedia response.
 const BEHIND: &[u8] = b"AWS_KINESISVIDEO_CONTINUATION_TOKEN";
 
 pub(super) async fn video(bench: &mut Bench) -> Result<(), String> {
@@ -43,13 +43,13 @@ pub(super) async fn video(bench: &mut Bench) -> Result<(), String> {
     node.stop()
 }
 
-/// An element of Matroska.
+/// Encodes a Matroska element.
 fn element(id: &[u8], content: &[u8]) -> Vec<u8> {
     let size = (content.len() as u64 | 1 << 56).to_be_bytes();
     [id, &size, content].concat()
 }
 
-/// What stands before the first cluster: a track of video.
+/// The Matroska header before the first cluster, with one video track.
 fn header() -> Vec<u8> {
     let track = [
         element(&[0xD7], &[1]),
@@ -65,7 +65,7 @@ fn header() -> Vec<u8> {
     .concat()
 }
 
-/// A fragment, in the pieces in which a camera has it.
+/// A fragment, split into the chunks that a camera sends.
 fn fragment(timecode_ms: usize) -> Vec<Vec<u8>> {
     let frame = vec![7; CAMERA_BYTES_PER_S / FRAMES_PER_S];
     let count = FRAGMENT_SECS * FRAMES_PER_S;
@@ -88,7 +88,7 @@ fn said(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-/// A connection that sends.
+/// A PutMedia connection.
 struct Camera {
     sends: OwnedWriteHalf,
     hears: BufReader<OwnedReadHalf>,
@@ -118,7 +118,7 @@ impl Camera {
         self.sends.write_all(&chunk).await.map_err(said)
     }
 
-    /// Waits until a fragment is said to be kept.
+    /// Waits until a fragment is acknowledged as persisted.
     async fn kept(&mut self) -> Result<(), String> {
         let mut line = String::new();
         while !line.contains("PERSISTED") {
@@ -138,7 +138,8 @@ async fn create(node: &Server, name: &str) -> Result<(), String> {
     call(node, "/createStream", &stream).await.map(drop)
 }
 
-/// Sends at the pace of a camera. Notes how long each fragment took from its last byte until it was kept, and when that byte left.
+/// Sends at a camera's rate. Records when each fragment's last byte was sent, and the time from then until it was
+/// persisted.
 async fn film(
     mut camera: Camera,
     until: Instant,
@@ -164,7 +165,7 @@ async fn film(
     Ok(())
 }
 
-/// Asks for media from a moment on.
+/// Sends a GetMedia request with the given start selector.
 async fn watch(node: &Server, stream: &str, selector: &str) -> Result<TcpStream, String> {
     let mut connection = TcpStream::connect(&node.http).await.map_err(said)?;
     let body = format!("{{\"StreamName\":\"{stream}\",\"StartSelector\":{selector}}}");
@@ -177,7 +178,7 @@ async fn watch(node: &Server, stream: &str, selector: &str) -> Result<TcpStream,
     Ok(connection)
 }
 
-/// Reads until that is there. Whatever comes with it behind it is gone.
+/// Reads until `expected` occurs. Any bytes that were read after it are discarded.
 async fn read_until(connection: &mut TcpStream, wanted: &[u8]) -> Result<(), String> {
     let mut buffer = vec![0; 256 << 10];
     let mut filled = 0;
@@ -194,7 +195,7 @@ async fn read_until(connection: &mut TcpStream, wanted: &[u8]) -> Result<(), Str
         if memchr::memmem::find(&buffer[..filled], wanted).is_some() {
             return Ok(());
         }
-        // What is looked for may have come in part.
+        // Retain the tail, because the pattern may be split across reads.
         let kept = filled.min(wanted.len());
         buffer.copy_within(filled - kept..filled, 0);
         filled = kept;
@@ -222,7 +223,7 @@ async fn cameras(bench: &mut Bench, node: &Server) -> Result<(), String> {
             Arc::default()
         };
         films.push(tokio::spawn(film(camera, until, Arc::clone(&took), left)));
-        // Cameras are not switched on at one moment.
+        // Staggers the cameras' starts.
         sleep(Duration::from_millis(20)).await;
     }
     let mut seen = Histogram::<u64>::new(3).map_err(said)?;
@@ -292,7 +293,7 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
     drop(camera);
     let mut took = Histogram::<u64>::new(3).map_err(said)?;
     for number in 0..SEEKS {
-        // Here and there: a step that has no divisor in common with most counts.
+        // A prime stride scatters the seeks across the archive.
         let place = number * 7_919 % fragments;
         let at_s = start_s + (place * FRAGMENT_SECS) as u64;
         let selector =

@@ -14,7 +14,7 @@ const WRITE_AMPLIFICATION_TARGET: f64 = 1.2;
 const LONG_RUN_SECS: u64 = 20;
 const LONG_ROUND_SECS: u64 = 300;
 
-/// One way to use a cluster.
+/// A cluster and the client settings to use with it.
 struct Case<'a> {
     cluster: &'a Cluster,
     protocol: &'static str,
@@ -112,8 +112,8 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// The cases are Levada, Levada in production, the peer that `target` refers to, and another. They take turns. Returns
-/// Levada's median round with random payloads.
+/// The cases are Levada, Levada with production settings, the peer that `target` refers to, and another peer. Their
+/// runs are interleaved. Returns Levada's median round with random payloads.
 async fn compare(bench: &mut Bench, cases: &[Case<'_>; 4], target: f64) -> Result<Round, String> {
     compare_with(bench, cases, target, true).await?;
     compare_with(bench, cases, target, false).await

@@ -200,7 +200,7 @@ pub(super) fn nats(home: &Path, is_synced: bool) -> Result<Cluster, String> {
 
 pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
     let program = program("RABBITMQ_SERVER_BIN")?;
-    // A registry of its own: the machine's may be in use, and one that a node starts would outlive it.
+    // A separate port mapper: the machine's may be in use, and one that a node starts would outlive it.
     let registry = free_address()?;
     let port = |address: &str| address.rsplit(':').next().unwrap_or_default().to_owned();
     written(&home.join("log"), "")?;
@@ -233,7 +233,7 @@ pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
                 format!("-setcookie {COOKIE}"),
             ),
             ("ERL_EPMD_PORT", port(&registry)),
-            // The script becomes the node, and does not stay as its parent.
+            // Makes the start script `exec` the node instead of remaining its parent.
             ("RUNNING_UNDER_SYSTEMD", "1".to_owned()),
             ("HOME", place),
         ];

@@ -1,7 +1,7 @@
 //! The `peers` scenario: Levada, NATS and RabbitMQ on three nodes each, from producer to consumer.
 //!
-//! It measures each broker's maximum rate, and then its latency at fixed rates. The brokers take turns
-//! within each round. Every round is stored in `peers.json`, which `bench/plot.py` reads.
+//! It measures each broker's maximum rate, and then its latency at fixed rates. Each round runs all brokers in
+//! sequence. Every round is stored in `peers.json`, which `bench/plot.py` reads.
 
 pub(super) mod bulk;
 mod clusters;
@@ -125,7 +125,7 @@ async fn start(bench: &mut Bench) -> Result<Vec<Cluster>, String> {
 }
 
 impl Results {
-    /// Runs the loads in turn and updates the results file. A failed round is reported and omitted.
+    /// Runs the loads interleaved, and updates the results file. A failed round is reported and omitted.
     async fn measure(
         &mut self,
         bench: &mut Bench,

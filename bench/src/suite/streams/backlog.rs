@@ -1,7 +1,7 @@
-//! How fast a backlog is read that is on the disk and in no cache: against reading its files from end to end, as cold.
+//! Measures how fast an uncached backlog is read from disk, compared with a cold sequential read of its files.
 //!
-//! The kernel is told to drop the files' pages, by file: that needs no privilege and takes nothing from others on the
-//! machine. What the node then reads from the disk is counted by the kernel, and stands beside the figure.
+//! The files' pages are evicted with `fadvise`, which needs no privileges and does not affect other programs. The
+//! report includes the bytes that the node then read from disk, as counted by the kernel.
 
 use std::fs::File;
 use std::io::Read;
@@ -22,13 +22,13 @@ use crate::usage;
 const BYTES: u64 = 10_000_000_000;
 const BYTES_QUICK: u64 = 200_000_000;
 
-/// Read at once, each on a connection of its own.
+/// The number of shards. They are read concurrently, each on its own connection.
 const SHARDS: u32 = 6;
 
-/// Of the rate at which the files are read.
+/// The target, as a fraction of the sequential read rate.
 const TARGET: f64 = 0.60;
 
-/// Connections that fill the stream, each with as many records as a request takes.
+/// The number of connections that fill the stream, with batches of the maximum size.
 const FILL_CONNECTIONS: usize = 8;
 
 /// A fill that takes longer than this has failed.
@@ -49,7 +49,7 @@ pub(in super::super) async fn backlog(bench: &mut Bench) -> Result<(), String> {
         let plain = off_the_runtime(move || read(&files)).await?;
         node[0].restart()?;
         node[0].ready().await?;
-        // Only now: the start looks at the files, too.
+        // Evict only now, because startup reads the files too.
         cold(&blocks)?;
         let before = usage::disk_read_bytes(node[0].pid());
         let plan = bench.plan("", &node, "backlog");
@@ -67,7 +67,7 @@ pub(in super::super) async fn backlog(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// Fills the stream; how many records it holds.
+/// Fills the stream, and returns its number of records.
 pub(super) async fn fill(bench: &mut Bench, node: &[Server], records: u64) -> Result<u64, String> {
     let plan = Plan {
         api: Api::Kinesis,
@@ -82,7 +82,7 @@ pub(super) async fn fill(bench: &mut Bench, node: &[Server], records: u64) -> Re
     let (filled, errors) = (report.messages, report.errors);
     let reason = report.first_error.clone().unwrap_or_default();
     bench.table.load(report);
-    // After an error it is not known how many there are.
+    // After an error, the number of stored records is unknown.
     if errors == 0 && filled >= records {
         Ok(filled)
     } else {
@@ -92,14 +92,14 @@ pub(super) async fn fill(bench: &mut Bench, node: &[Server], records: u64) -> Re
     }
 }
 
-/// The files of a directory in order, of which no page is in the kernel's cache any more.
+/// Evicts a directory's files from the page cache, and returns their sorted paths.
 fn cold(directory: &Path) -> Result<Vec<PathBuf>, String> {
     let failed = |error: std::io::Error| format!("{}: {error}", directory.display());
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         let file = File::open(&path).map_err(failed)?;
-        // Only what is written can be dropped.
+        // Only clean pages can be evicted.
         file.sync_all().map_err(failed)?;
         rustix::fs::fadvise(&file, 0, None, Advice::DontNeed)
             .map_err(|error| failed(error.into()))?;
@@ -109,7 +109,7 @@ fn cold(directory: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(files)
 }
 
-/// What reading files took.
+/// The size and duration of a sequential read of the files.
 #[derive(Clone, Copy, Debug)]
 struct Plain {
     bytes: u64,
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_read_to_their_ends_in_order() {
+    fn files_are_read_completely_in_order() {
         let directory = tempfile::tempdir().unwrap();
         for (name, length) in [("b", 5), ("a", READ_BYTES + 1), ("c", 0)] {
             std::fs::write(directory.path().join(name), vec![7; length]).unwrap();
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rates_are_compared() {
+    fn drain_rate_is_compared_with_the_file_read_rate() {
         let drained = Drained {
             records: 1_000_000,
             answer_bytes: 1_600_000_000,

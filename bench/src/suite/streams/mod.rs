@@ -1,4 +1,4 @@
-//! The figures of streams.
+//! The benchmarks of Kinesis streams.
 
 pub(super) mod backlog;
 pub(super) mod tail;
@@ -11,16 +11,16 @@ use serde_json::{Value, json};
 
 use crate::http::{self, Api};
 
-/// A stream that is not active by then will not be.
+/// The time limit for a stream to become active.
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Between two looks at a stream or a consumer that is being made.
+/// The interval between status checks of a new stream or consumer.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
-/// The most that one ListShards tells.
+/// The maximum page size of ListShards.
 const LISTED_MAX: usize = 1_000;
 
-/// Creates a stream and waits until it can be used; its shards.
+/// Creates a stream, waits until it is active, and returns its shard IDs.
 pub(crate) async fn create(
     endpoint: &str,
     stream: &str,
@@ -56,7 +56,7 @@ async fn delete(endpoint: &str, stream: &str) -> Result<(), String> {
     call(endpoint, "DeleteStream", &body).await.map(|_| ())
 }
 
-/// Waits until a description says `ACTIVE` at the place.
+/// Polls a description until its member `outer.inner` is `ACTIVE`.
 async fn active(
     endpoint: &str,
     action: &str,

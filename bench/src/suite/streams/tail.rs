@@ -1,4 +1,4 @@
-//! How soon a record is there: put by one client, and got or pushed at another, through whichever node.
+//! The latency from one client's put to another client's get or push, through any node.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const GET_P50_US: u64 = 5_000;
 const PUSH_P50_US: u64 = 10_000;
 const PUSH_P99_US: u64 = 50_000;
 
-/// Writers, each with a record this often: 400 a second, which is no load.
+/// The number of writers, and the interval of each: 400 records per second in total, which is a negligible load.
 const WRITERS: usize = 8;
 const EVERY: Duration = Duration::from_millis(20);
 
@@ -60,7 +60,7 @@ fn plan(bench: &Bench, nodes: &[Server], what: &str) -> Plan {
     }
 }
 
-/// Registers a consumer and waits until it can subscribe; its ARN.
+/// Registers a consumer, waits until it is active, and returns its ARN.
 async fn register(endpoint: &str, stream: &str) -> Result<String, String> {
     let named = json!({"StreamName": stream});
     let described = call(endpoint, "DescribeStreamSummary", &named).await?;

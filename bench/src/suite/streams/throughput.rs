@@ -11,10 +11,10 @@ use crate::http::Api;
 use crate::load::{Plan, Report, send};
 use crate::reference::STREAM_SHARDS;
 
-/// Records a request: PutRecord, PutRecords of a few, and of as many as it takes.
+/// Records per request: PutRecord, a small PutRecords, and the largest PutRecords.
 const BATCHES: [usize; 3] = [1, 10, 500];
 
-/// After a stream of another round was deleted its shards are given up.
+/// The time for the shards of the previous round's deleted stream to be released.
 const SETTLE: Duration = Duration::from_millis(500);
 
 pub(in super::super) async fn one(bench: &mut Bench) -> Result<(), String> {
@@ -55,7 +55,7 @@ async fn compare(bench: &mut Bench, subject: &[Server], who: &str) -> Result<(),
     Ok(())
 }
 
-/// A stream of its own for each load: what the earlier ones left is not in the way.
+/// Runs a load on a new stream, so that data from earlier loads does not interfere.
 async fn load(plan: &Plan, server: &Server) -> Result<Report, String> {
     create(&server.http, &plan.queue, STREAM_SHARDS).await?;
     let report = send::run(plan).await;
@@ -79,7 +79,7 @@ fn figure(name: String, batch: usize, ours: &Report, bare: &Report) -> Figure {
     }
 }
 
-/// Megabytes of data a second.
+/// Megabytes of data per second.
 fn mb_per_s(report: &Report) -> f64 {
     report.messages_per_s * super::super::MESSAGE_BYTES as f64 / 1e6
 }

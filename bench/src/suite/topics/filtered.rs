@@ -1,4 +1,4 @@
-//! A topic with thousands of filters, of which few let a message through: a publish is not to ask each.
+//! A topic with thousands of filters, few of which match a message. A publish must not evaluate every filter.
 
 use super::super::Bench;
 use super::super::backlog::waiting;
@@ -10,10 +10,10 @@ use crate::template::Template;
 
 const SUBSCRIPTIONS: usize = 10_000;
 const SUBSCRIPTIONS_QUICK: usize = 1_000;
-/// Of them, those whose filter lets a message through.
+/// The number of subscriptions whose filter matches a message.
 const MATCHING: usize = 10;
 
-/// One client's, one after the other.
+/// The number of sequential publishes by one client.
 const PUBLISHES: usize = 5_000;
 const PUBLISHES_QUICK: usize = 500;
 
@@ -40,7 +40,7 @@ pub(in super::super) async fn filtered(bench: &mut Bench) -> Result<(), String> 
         subscribe(host, TOPIC, &queue(number), ("FilterPolicy", &policy))
     })
     .await?;
-    // One that is named by nobody, for comparison.
+    // A topic without subscriptions, as the baseline.
     create(&node[0].http, "alone").await?;
     let alone = publishes(bench, &node[0].http, "alone", "k1").await?;
     let found = publishes(bench, &node[0].http, TOPIC, "k1").await?;
@@ -57,7 +57,7 @@ pub(in super::super) async fn filtered(bench: &mut Bench) -> Result<(), String> 
         met: Some(found.p99_us < PUBLISH_P99_US),
         ratio: None,
     });
-    // Those that match have it all; the first, that does not, has nothing.
+    // A matching queue has all messages, and the first queue, which does not match, has none.
     let sent = if bench.quick {
         PUBLISHES_QUICK
     } else {

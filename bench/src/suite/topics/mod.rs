@@ -1,4 +1,4 @@
-//! The figures of topics.
+//! The benchmarks of SNS topics.
 
 pub(super) mod fan_out;
 pub(super) mod filtered;
@@ -15,13 +15,13 @@ use super::server::Server;
 use crate::http::{self, Connection};
 use crate::template::{queue_arn, topic_arn};
 
-/// Connections that make topics and subscriptions.
+/// The number of connections that create topics and subscriptions.
 const MAKERS: usize = 64;
 
 /// Deliveries that take longer than this to arrive are lost.
 const ARRIVE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Between two looks at what has arrived.
+/// The interval between checks of the delivered messages.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
 
 /// Creates a topic.
@@ -31,12 +31,12 @@ pub(crate) async fn create(endpoint: &str, topic: &str) -> Result<(), String> {
         .map(drop)
 }
 
-/// Subscribes a queue, which gets what is published as it was published.
+/// Subscribes a queue with raw message delivery.
 pub(super) async fn subscribe_raw(endpoint: &str, topic: &str, queue: &str) -> Result<(), String> {
     subscribe_queue(endpoint, topic, queue, true).await
 }
 
-/// Subscribes a queue: to the messages as they were published, or to signed documents around them.
+/// Subscribes a queue, with raw delivery or signed envelopes.
 async fn subscribe_queue(
     endpoint: &str,
     topic: &str,
@@ -53,7 +53,7 @@ async fn subscribe_queue(
         .map_err(|error| format!("Subscribe: {error}"))
 }
 
-/// Subscribe of a queue, with one attribute.
+/// Encodes a Subscribe request for a queue, with one attribute.
 fn subscribe(endpoint: &str, topic: &str, queue: &str, (name, value): (&str, &str)) -> Vec<u8> {
     let fields = [
         ("TopicArn", topic_arn(topic)),
@@ -69,7 +69,7 @@ fn subscribe(endpoint: &str, topic: &str, queue: &str, (name, value): (&str, &st
     http::form(endpoint, "Subscribe", &fields)
 }
 
-/// One call on a connection of its own; the XML of its answer.
+/// Makes one call on a new connection, and returns the XML response.
 async fn call(endpoint: &str, action: &str, fields: &[(&str, &str)]) -> Result<String, String> {
     let mut connection = Connection::open(endpoint).await.map_err(in_words)?;
     let answer = connection.call(&http::form(endpoint, action, fields)).await;
@@ -81,7 +81,7 @@ fn in_words(error: http::CallError) -> String {
     error.to_string()
 }
 
-/// Makes so many things, over many connections to all the servers: `request` is the one of a number.
+/// Sends `count` requests over many connections to all servers. `request` builds the request for each number.
 async fn make(
     servers: &[Server],
     count: usize,
@@ -110,7 +110,7 @@ async fn make(
     Ok(())
 }
 
-/// How many messages wait in these queues.
+/// The total number of visible messages in these queues.
 async fn arrived(node: &Server, queues: &[String]) -> Result<u64, String> {
     let mut sum = 0;
     for queue in queues {
@@ -119,7 +119,7 @@ async fn arrived(node: &Server, queues: &[String]) -> Result<u64, String> {
     Ok(sum)
 }
 
-/// Waits until so many do.
+/// Waits until the queues have the expected number of messages.
 async fn arrive(node: &Server, queues: &[String], wanted: u64) -> Result<(), String> {
     let began = Instant::now();
     loop {
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subscription_names_topic_queue_and_attribute() {
+    fn subscribe_request_contains_topic_queue_and_attribute() {
         let request = subscribe("h:1", "t", "q", ("RawMessageDelivery", "true"));
         let text = String::from_utf8(request).unwrap();
         assert!(text.contains("TopicArn=arn%3Aaws%3Asns%3Aus-east-1%3A000000000000%3At&"));

@@ -1,4 +1,4 @@
-//! How much is published: to nobody, against SendMessage, and to ten queues.
+//! Publish throughput: without subscribers, compared with SendMessage, and with ten subscribed queues.
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +11,10 @@ use super::{arrive, arrived, create};
 use crate::http::Api;
 use crate::load::{Plan, send, steady};
 
-/// Of SendMessage's rate.
+/// The target, as a fraction of the SendMessage rate.
 const TARGET: f64 = 0.90;
 
-/// Messages that come to all of them.
+/// The number of messages that each queue receives.
 const MESSAGES: u64 = 100_000;
 const MESSAGES_QUICK: u64 = 5_000;
 
@@ -23,7 +23,7 @@ const DELIVERIES_PER_S: f64 = 50_000.0;
 /// A load that takes longer than this has failed.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Deliveries on their way, for the time that they take.
+/// The number of deliveries in flight during the latency measurement.
 const WINDOW: usize = 160;
 
 const RECEIPT_P50_US: u64 = 20_000;
@@ -36,7 +36,7 @@ pub(in super::super) async fn topics(bench: &mut Bench) -> Result<(), String> {
     to_queues(bench, &node, &raw).await
 }
 
-/// In turn with SendMessage, on the same node.
+/// Alternates between Publish without subscribers and SendMessage, on the same node.
 async fn to_nobody(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
     create(&node[0].http, "alone").await?;
     let (mut sends, mut publishes) = (Vec::new(), Vec::new());
@@ -70,7 +70,7 @@ async fn to_nobody(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
     Ok(())
 }
 
-/// From the first Publish until all is in the queues.
+/// Measures from the first Publish until all messages are in the queues.
 async fn to_queues(
     bench: &mut Bench,
     node: &[Server],
@@ -106,7 +106,7 @@ async fn to_queues(
     Ok(())
 }
 
-/// While every queue is received from and nothing waits for long.
+/// Measures the latency to receipt while consumers keep every queue short.
 async fn to_receipt(bench: &mut Bench, node: &[Server], FanOut { topic, queues }: &FanOut) {
     let plan = Plan {
         api: Api::Sns,

@@ -256,7 +256,7 @@ fn a_subscription_can_be_replaced_after_five_seconds() {
 }
 
 #[test]
-fn every_sequence_number_is_a_position_for_iterators_and_subscriptions() {
+fn every_sequence_number_is_a_valid_starting_position() {
     run(async |node| {
         let stream = Stream::create(node, "clicks").await?;
         let consumer = stream.register_consumer().await?;

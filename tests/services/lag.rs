@@ -298,7 +298,7 @@ fn leases_are_matched_to_their_stream_and_an_unknown_lag_is_not_zero() {
             unknown
         );
 
-        // The twin catches up, and a tag settles the ambiguous table.
+        // The second stream catches up, and a tag resolves which stream the ambiguous table belongs to.
         twin.put("b").await?;
         twin.put("c").await?;
         orders.put("c").await?;

@@ -74,7 +74,7 @@ fn invoked_with(node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn a_mapping_follows_its_function_and_its_own_row_at_once() {
+fn mapping_reacts_promptly_to_changes_of_itself_and_its_function() {
     run_with(WITH_ENDPOINT, async |node| {
         let queue = Queue::create(node, "jobs").await?;
         let is_delivered = async |body: &str| {
@@ -241,7 +241,7 @@ fn a_stream_mapping_reports_item_failures_and_the_iterator_age() {
 }
 
 #[test]
-fn the_rest_of_a_fifo_batch_does_not_overtake_its_failed_start() {
+fn fifo_batch_remainder_is_held_back_after_a_failed_invocation() {
     run_with(WITH_ENDPOINT, async |node| {
         let queue =
             Queue::with_attributes(node, "orders.fifo", json!({"VisibilityTimeout": "5"})).await?;

@@ -139,7 +139,7 @@ fn lists_and_searches_page_through_all_groups() {
 }
 
 #[test]
-fn a_schedule_shows_its_last_result_and_is_named_while_it_fails() {
+fn schedule_shows_its_last_result_and_has_a_finding_while_it_fails() {
     run(async |node| {
         let dead = Queue::create(node, "dead").await?;
         let target = json!({"Arn": format!("arn:aws:sqs:{SCOPE}:absent")});

@@ -229,7 +229,7 @@ fn a_receive_whose_client_disconnects_does_not_count() {
 }
 
 #[test]
-fn json_attributes_are_compared_by_their_meaning() {
+fn json_attributes_are_compared_semantically() {
     run(async |node| {
         let source = Queue::create(node, "source").await?;
         let create = async |name: &str, attribute: &str, value: &str| {

@@ -205,7 +205,7 @@ fn a_table_has_warm_throughput_only_after_its_creation() {
 }
 
 #[test]
-fn a_change_has_float_seconds_except_in_a_kinesis_destination() {
+fn change_time_is_in_float_seconds_except_in_a_kinesis_destination() {
     run_with(WITH_ENDPOINT, async |node| {
         let arn = create_table(node, "orders").await?["LatestStreamArn"].take();
         let (queue, stream) = (

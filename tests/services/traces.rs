@@ -95,7 +95,7 @@ fn repeated_receives_are_counted_and_their_outcome_is_shown() {
 }
 
 #[test]
-fn failed_attempts_collapse_by_their_error() {
+fn failed_attempts_with_the_same_error_are_collapsed() {
     run_with(&[("LEVADA_LAMBDA_ENDPOINT", URL)], async |node| {
         let (source, function) = (
             Stream::create(node, "in").await?,

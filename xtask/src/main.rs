@@ -1,11 +1,11 @@
-//! The doors of the repository that need a program: verify, fix, tidy.
+//! Repository maintenance commands: `verify`, `fix` and `tidy`.
 //!
-//! `verify` reads only, `fix` writes, `tidy` is the part of `verify` that knows this repository's own rules.
-//! CI and people go through the same doors. Called as `cargo xtask <name>` (an alias in `.cargo/config.toml`).
+//! `verify` only reads, `fix` writes, and `tidy` is the step of `verify` that checks this repository's own rules. CI
+//! and developers run the same commands, as `cargo xtask <name>` (an alias in `.cargo/config.toml`).
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "a command-line tool speaks by printing"
+    reason = "a command-line tool prints its output"
 )]
 
 mod steps;
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The top of the repository: the directory above this package's.
+/// The repository root, which is the parent of this package's directory.
 fn root() -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     package.parent().unwrap_or(package).to_path_buf()

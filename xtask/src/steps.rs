@@ -1,13 +1,13 @@
-//! `verify` and `fix`: the steps, in order, each with its result, and a count at the end.
+//! `verify` and `fix`: run their steps in order, and print each result and a summary.
 //!
-//! Every step runs even when one before it failed, so that one run tells all there is to mend.
+//! Every step runs even if an earlier one failed, so that one run reports all problems.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::tidy;
 
-/// Workspaces of their own: the library for Rust and the fuzz targets.
+/// The separate workspaces: the Rust client library and the fuzz targets.
 const OTHERS: [&str; 2] = ["clients/rust", "fuzz"];
 
 /// Reuses the macros and build scripts of `cargo quick`, and omits the C code of jemalloc.
@@ -24,7 +24,7 @@ pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
     for other in OTHERS {
         let (name, root) = (format!("formatting of {other}"), root.join(other));
         tally.cargo(&root, &name, &["fmt", "--check"]);
-        // A new dependency of a crate here changes the lock file of whoever depends on that crate.
+        // A new dependency of a crate here also changes the lock files of the workspaces that depend on that crate.
         let name = format!("lock file of {other}");
         tally.cargo(&root, &name, &["fetch", "--locked", "--quiet"]);
     }
@@ -41,7 +41,7 @@ pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
     }
     tally.count("tidy", tidy::report(root));
     if std::env::var_os("CI").is_some() || installed(root, "deny") {
-        // The check of advisories downloads their database.
+        // The advisory check is omitted, because it downloads a database.
         let offline = [
             "deny",
             "--workspace",
@@ -63,7 +63,7 @@ pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
     tally.failed == 0
 }
 
-/// Writes what can be mended without a person.
+/// Applies all automatic fixes.
 pub(crate) fn fix(root: &Path) -> bool {
     let mut tally = Tally::default();
     let clippy = [
@@ -116,11 +116,11 @@ impl Tally {
     }
 }
 
-/// The cargo that runs us, so that a toolchain given on the command line holds for the steps too.
+/// The cargo binary that started xtask, so that a toolchain given on the command line also applies to the steps.
 pub(crate) fn cargo() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` describes this package in variables that the build script of ring watches. If they were passed on, a step and
-    // the next build from a shell would each compile ring again, and all above it.
+    // `cargo run` sets variables about this package, which the build script of ring watches. If they were inherited, a
+    // step and the next build from a shell would each recompile ring and its dependents.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_is_not_told_of_this_package() {
+    fn steps_do_not_inherit_cargo_package_variables() {
         let cargo = cargo();
         let is_removed = |name: &str| cargo.get_envs().any(|set| set == (name.as_ref(), None));
         assert!(is_removed("CARGO_MANIFEST_DIR") && is_removed("CARGO_PKG_NAME"));

@@ -62,7 +62,7 @@ pub(crate) fn is_hocon(text: &str) -> bool {
     hocon::read(text, &|name| (name == "PORT").then(|| "9324".to_owned())).is_ok()
 }
 
-/// Whether the headers have an authentication challenge that a delivery can answer.
+/// Whether the headers have an authentication challenge that HTTP delivery supports.
 pub(crate) fn answers_challenge(headers: &http::HeaderMap) -> bool {
     http_auth::answer(headers, ("user", "password"), "/", "nonce").is_some()
 }

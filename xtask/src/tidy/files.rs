@@ -1,8 +1,8 @@
-//! Rules for one committed file: its header, what may not stand in it, its mode.
+//! Rules for one committed file: its header, forbidden content, and its mode.
 
 use std::path::Path;
 
-/// What a person reads and edits as code; the length ratchet counts these.
+/// Whether the file is source code. The length ratchet applies to these files.
 pub(super) fn is_source(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path);
     match name.rsplit_once('.') {
@@ -39,10 +39,10 @@ pub(super) fn check(path: &str, text: &str, executable: bool) -> Vec<String> {
     findings
 }
 
-/// Each version of a picture or an archive stays whole in every clone.
+/// The size limit of binary files, because every clone stores each of their versions in full.
 const BINARY_KIB_MAX: usize = 110;
 
-/// The rule for a file that is no text.
+/// Checks the size of a binary file.
 pub(super) fn check_binary(path: &str, bytes: usize) -> Option<String> {
     let kib = bytes.div_ceil(1024);
     (kib > BINARY_KIB_MAX).then(|| {
@@ -50,14 +50,14 @@ pub(super) fn check_binary(path: &str, bytes: usize) -> Option<String> {
     })
 }
 
-/// True where the file's owner may execute it.
+/// Whether the file's owner may execute it.
 #[cfg(unix)]
 pub(super) fn executable(path: &Path) -> bool {
     use std::os::unix::fs::PermissionsExt;
     std::fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 0o100 != 0)
 }
 
-/// There are no modes here; the rule holds on the machines that have them.
+/// This platform has no file modes, so the rule is checked only on those that do.
 #[cfg(not(unix))]
 pub(super) fn executable(_path: &Path) -> bool {
     true
@@ -68,9 +68,9 @@ fn in_script_folder(path: &str) -> bool {
 }
 
 fn mode(path: &str, text: &str, executable: bool) -> Option<String> {
-    // `#![` opens an attribute of Rust, not an interpreter line.
+    // `#![` starts a Rust attribute, not a shebang line.
     let script = text.starts_with("#!") && !text.starts_with("#![");
-    // A library of functions that scripts source has an extension and no interpreter line.
+    // A shell library that scripts source has an extension and no shebang line.
     if in_script_folder(path) && is_extensionless(path) && !script {
         return Some(format!("{path}:1: a script must start with `#!`"));
     }
@@ -82,7 +82,7 @@ fn is_extensionless(path: &str) -> bool {
     !path.rsplit('/').next().unwrap_or(path).contains('.')
 }
 
-/// Homes and work folders of one machine. Written in halves, or this file would find itself.
+/// Absolute paths that are specific to one machine. The literals are split, so that this file does not match itself.
 const MACHINE_PATHS: &[&str] = &[
     concat!("/ho", "me/"),
     concat!("/ro", "ot/"),
@@ -93,14 +93,14 @@ const MACHINE_PATHS: &[&str] = &[
 fn machine_path(line: &str) -> Option<&'static str> {
     MACHINE_PATHS.iter().copied().find(|path| {
         line.match_indices(path).any(|(at, _)| {
-            // `target/work/` or `$DIR/home/` is below something; a machine's path begins at the root.
+            // `target/work/` and `$DIR/home/` are relative to another directory; a machine path starts at the root.
             let before = line[..at].chars().next_back();
             before.is_none_or(|before| !(before.is_alphanumeric() || "_-.}/~".contains(before)))
         })
     })
 }
 
-/// Words that promise work. Written in halves, or this file would find itself.
+/// Markers of unfinished work. The literals are split, so that this file does not match itself.
 const PROMISES: &[&str] = &[concat!("TO", "DO"), concat!("FIX", "ME")];
 
 fn promise_without_issue(line: &str) -> Option<&'static str> {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rust_file_begins_with_its_purpose() {
+    fn rust_file_must_start_with_a_module_comment() {
         assert_eq!(found("a.rs", "//! Why.\nfn main() {}\n"), 0);
         assert_eq!(found("a.rs", "fn main() {}\n"), 1);
         assert_eq!(found("a.rs", "\n//! Too late.\n"), 1);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_of_a_machine_are_found() {
+    fn machine_specific_paths_are_reported() {
         for line in [
             concat!("see /ho", "me/ann/x"),
             concat!("/ro", "ot/.cargo"),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_names_its_issue() {
+    fn unfinished_work_marker_must_name_an_issue() {
         assert_eq!(found("a.md", concat!("TO", "DO: later")), 1);
         assert_eq!(found("a.md", concat!("FIX", "ME(ann) # soon")), 1);
         assert_eq!(found("a.md", concat!("TO", "DO(#12): later")), 0);
@@ -167,13 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn pictures_are_small() {
+    fn large_binary_files_are_reported() {
         assert_eq!(check_binary("a.png", BINARY_KIB_MAX * 1024), None);
         assert!(check_binary("a.png", BINARY_KIB_MAX * 1024 + 1).is_some());
     }
 
     #[test]
-    fn scripts_are_executable() {
+    fn scripts_must_be_executable() {
         assert_eq!(check("scripts/x", "#!/usr/bin/env bash\n", true).len(), 0);
         assert_eq!(check("scripts/x", "#!/usr/bin/env bash\n", false).len(), 1);
         assert_eq!(check("scripts/x", "echo hi\n", true).len(), 1);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_are_counted_and_texts_are_not() {
+    fn source_files_are_distinguished_from_other_text() {
         for path in [
             "a/b.rs",
             "scripts/test",

@@ -1,12 +1,11 @@
-//! The length ratchet: a source file has at most 600 lines, and one that had more when the rule came may
-//! only shrink.
+//! The length ratchet: a source file has at most 600 lines, and a longer file that predates the rule may only shrink.
 //!
-//! `xtask/length-ratchet.txt` lists those, a line each: `<lines> <path>`. A listed file must have exactly its
-//! listed length, so that what was gained is kept: `cargo xtask fix` lowers the numbers, nothing raises them.
+//! `xtask/length-ratchet.txt` lists those files, one per line: `<lines> <path>`. A listed file must have exactly its
+//! listed length, so that it cannot grow back. `cargo xtask fix` lowers the numbers, and nothing raises them.
 
 use std::path::Path;
 
-/// A file that a person can read in one sitting.
+/// The length limit, so that a file can be read in one sitting.
 const LINES_MAX: usize = 600;
 
 const RATCHET: &str = "xtask/length-ratchet.txt";
@@ -16,7 +15,7 @@ pub(super) fn check(root: &Path, files: &[(String, usize)]) -> Result<Vec<String
     Ok(judge(&read(root)?, files))
 }
 
-/// Writes today's lengths where they are lower; drops those that became short enough. Never adds a file.
+/// Lowers the listed lengths to the current ones, and removes files that are within the limit. Never adds a file.
 pub(super) fn tighten(root: &Path, files: &[(String, usize)]) -> Result<(), String> {
     let listed = read(root)?;
     let text: String = lowered(&listed, files)
@@ -29,7 +28,7 @@ pub(super) fn tighten(root: &Path, files: &[(String, usize)]) -> Result<(), Stri
     std::fs::write(root.join(RATCHET), text).map_err(|error| format!("{RATCHET}: {error}"))
 }
 
-/// No list at all is an empty list: the state to aim for.
+/// Reads the list. A missing file is an empty list.
 fn read(root: &Path) -> Result<Vec<(String, usize)>, String> {
     parse(&std::fs::read_to_string(root.join(RATCHET)).unwrap_or_default())
 }
@@ -114,13 +113,13 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_holds_on_both_sides() {
+    fn file_at_the_limit_passes_and_a_longer_one_fails() {
         assert_eq!(judge(&[], &files(&[("a.rs", LINES_MAX)])).len(), 0);
         assert_eq!(judge(&[], &files(&[("a.rs", LINES_MAX + 1)])).len(), 1);
     }
 
     #[test]
-    fn a_listed_file_only_shrinks_and_says_so() {
+    fn listed_file_must_have_exactly_its_listed_length() {
         let listed = files(&[("a.rs", 700)]);
         assert_eq!(judge(&listed, &files(&[("a.rs", 700)])).len(), 0);
         assert!(judge(&listed, &files(&[("a.rs", 701)]))[0].contains("may only shrink"));
@@ -129,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn tightening_lowers_drops_and_never_adds() {
+    fn tightening_lowers_or_removes_entries_and_never_adds_one() {
         let listed = files(&[
             ("a.rs", 700),
             ("b.rs", 700),
@@ -149,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_list_names_its_line() {
+    fn parse_error_reports_the_line_number() {
         assert_eq!(parse("700 a.rs\n\n").unwrap(), files(&[("a.rs", 700)]));
         assert!(parse("700 a.rs\nmany b.rs\n").unwrap_err().contains(":2:"));
     }

@@ -1,7 +1,7 @@
-//! The licence of every dependency, against the list in deny.toml.
+//! Checks the licence of every dependency against the list in deny.toml.
 //!
-//! cargo-deny does this too, and more, but takes minutes to build; this runs everywhere at no cost and from
-//! the same list. Expressions are SPDX, and the older `MIT/Apache-2.0`, which means OR.
+//! cargo-deny does this and more, but takes minutes to build; this check needs no installation and uses the same list.
+//! It parses SPDX expressions, and the older `MIT/Apache-2.0`, which means OR.
 
 use serde_json::Value;
 
@@ -25,7 +25,7 @@ pub(super) fn check(metadata: &Value, rules: &str) -> Vec<String> {
         .collect()
 }
 
-/// The strings of `allow` in the `[licenses]` table: the one place of deny.toml that is read here.
+/// The `allow` list of the `[licenses]` table. Nothing else in deny.toml is read.
 fn allowed(rules: &str) -> Option<Vec<&str>> {
     let (_, table) = rules.split_once("[licenses]")?;
     let (_, list) = table.split_once("allow = [")?;
@@ -44,7 +44,7 @@ fn permits(expression: &str, allowed: &[&str]) -> bool {
         allowed,
     };
     let permitted = parser.any();
-    // What is left over was not understood, and what is not understood is not permitted.
+    // Leftover tokens mean that the expression was not parsed, so it is not permitted.
     permitted && parser.tokens.is_empty()
 }
 
@@ -111,7 +111,7 @@ mod tests {
     const RULES: &str = "[bans]\n[licenses]\nallow = [\n  \"MIT\",\n  \"Unicode-3.0\",\n]\n";
 
     #[test]
-    fn expressions_are_understood() {
+    fn spdx_expressions_are_evaluated() {
         let allowed = allowed(RULES).unwrap();
         for good in [
             "MIT",
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_without_an_allowed_licence_is_found() {
+    fn package_without_an_allowed_licence_is_reported() {
         let metadata = json!({"packages": [
             {"name": "good", "license": "MIT"},
             {"name": "copyleft", "license": "AGPL-3.0"},
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_list_is_a_finding() {
+    fn missing_allow_list_is_reported() {
         assert_eq!(check(&json!({"packages": []}), "[licenses]\n").len(), 1);
     }
 }

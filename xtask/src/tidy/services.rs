@@ -42,7 +42,7 @@ const DIRECT_READS: &[&str] = &[
     ".await_shard(",
 ];
 
-/// Parts of the paths that may make them: code that serves a request, or reads one of Levada's own logs.
+/// Substrings of the paths that may read directly: code that serves a request, or reads one of Levada's own logs.
 const DIRECT_READERS: &[&str] = &[
     "/src/actions",
     "/src/admin",

@@ -1,4 +1,5 @@
-//! A function for AWS Lambda by `lambda_runtime`, as published. It greets, and fails for whoever has no name.
+//! An AWS Lambda function that uses the unmodified `lambda_runtime`. It returns a greeting, and fails if the event has
+//! no name.
 
 use lambda_runtime::{Error, LambdaEvent, run, service_fn};
 use serde_json::{Value, json};

@@ -1,21 +1,21 @@
-//! The SDK's clients as the programs and tests here make them.
-#![allow(dead_code, reason = "each user takes some of them")]
+//! Creates the SDK clients for these programs and tests.
+#![allow(dead_code, reason = "each binary uses only some of them")]
 
 use aws_sdk_kinesis::config::{Credentials, Region, SharedHttpClient};
 
-/// The environment's key; an open node takes any.
+/// The access key from the environment. A node without authentication accepts any key.
 pub(crate) fn credentials() -> Credentials {
     let read = |name| std::env::var(name).unwrap_or_else(|_| "test".to_owned());
     let (key, secret) = (read("AWS_ACCESS_KEY_ID"), read("AWS_SECRET_ACCESS_KEY"));
     Credentials::new(key, secret, None, None, "environment")
 }
 
-/// Plain HTTP; each client has connections of its own.
+/// A plain HTTP client with its own connection pool.
 fn http() -> SharedHttpClient {
     aws_smithy_http_client::Builder::new().build_http()
 }
 
-/// Of streams.
+/// A Kinesis client.
 pub(crate) fn kinesis(endpoint: &str) -> aws_sdk_kinesis::Client {
     let config = aws_sdk_kinesis::Config::builder()
         .behavior_version_latest()
@@ -26,7 +26,7 @@ pub(crate) fn kinesis(endpoint: &str) -> aws_sdk_kinesis::Client {
     aws_sdk_kinesis::Client::from_conf(config.build())
 }
 
-/// Of tables.
+/// A DynamoDB client.
 pub(crate) fn dynamodb(endpoint: &str) -> aws_sdk_dynamodb::Client {
     let config = aws_sdk_dynamodb::Config::builder()
         .behavior_version_latest()

@@ -1,5 +1,6 @@
-//! A load by the producer of `levada-streams`: numbered records of many keys, until its standard input ends or so many are put. A
-//! line on its standard output for each receipt: shard, sequence number, sub sequence number or `-`, data.
+//! A load generator that uses the `levada-streams` producer. It puts numbered records with many keys until its standard
+//! input closes or the count is reached. For each receipt it prints a line: shard, sequence number, sub-sequence number
+//! or `-`, and data.
 //!
 //! `load ENDPOINT STREAM aggregated|single RECORDS|- RECORDS_A_SECOND|-`
 
@@ -24,7 +25,7 @@ async fn main() {
     };
     let mut settings = ProducerSettings::new(stream);
     settings.aggregate = mode == "aggregated";
-    // A node may die and come back meanwhile.
+    // Long enough for a node to be killed and restarted.
     settings.try_for = Duration::from_secs(180);
     let producer = Producer::start(clients::kinesis(endpoint), settings);
     let wanted: u64 = records.parse().unwrap_or(u64::MAX);
@@ -34,7 +35,7 @@ async fn main() {
     let telling = std::thread::spawn(move || {
         let mut out = BufWriter::new(std::io::stdout().lock());
         for (receipt, data) in told {
-            let placed = runtime.block_on(receipt).expect("a record that is put");
+            let placed = runtime.block_on(receipt).expect("failed to put a record");
             let sub = placed
                 .sub_sequence_number
                 .map_or("-".to_owned(), |sub| sub.to_string());
@@ -48,7 +49,7 @@ async fn main() {
         out.flush().expect("a standard output");
     });
     let mut ended = tokio::task::spawn_blocking(|| {
-        // Nobody writes: it ends when the test closes it, or dies.
+        // Standard input gets no data. It ends when the test closes it or exits.
         let _ = std::io::stdin().read(&mut [0]);
     });
     for number in 0..wanted {
@@ -59,21 +60,26 @@ async fn main() {
         let receipt = producer
             .put(key, data.clone())
             .await
-            .expect("a producer that takes records");
-        receipts.send((receipt, data)).expect("a thread that tells");
+            .expect("the producer rejected a record");
+        receipts
+            .send((receipt, data))
+            .expect("the reporting thread panicked");
         if ended.is_finished() {
             break;
         }
         if let Some(pace) = pace.filter(|_| number % BURST == BURST - 1) {
             let pause = Duration::from_secs_f64(BURST as f64 / pace as f64);
-            // Whichever comes first.
+            // Waits for the pause, or until standard input closes.
             let _ = tokio::time::timeout(pause, &mut ended).await;
             if ended.is_finished() {
                 break;
             }
         }
     }
-    producer.close().await.expect("a producer that ends");
+    producer
+        .close()
+        .await
+        .expect("failed to close the producer");
     drop(receipts);
     tokio::task::spawn_blocking(|| telling.join().expect("all receipts"))
         .await

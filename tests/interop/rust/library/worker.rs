@@ -1,5 +1,5 @@
-//! One worker of an application on `levada-streams`: says on its standard output what befalls it, a line for each event, and judges
-//! nothing. The lines are those of `tests/interop/java/kinesis`.
+//! One worker of a `levada-streams` application. It prints a line for each event and checks nothing itself. The format
+//! is that of `tests/interop/java/kinesis`.
 //!
 //! `worker ENDPOINT STREAM APPLICATION WORKER polling|fanout LEASE_SECS`. It ends when its standard input does.
 
@@ -41,7 +41,7 @@ async fn main() {
         turn: 0,
     });
     let input = tokio::task::spawn_blocking(|| {
-        // Nobody writes: it ends when the test closes it, or dies.
+        // Standard input gets no data. It ends when the test closes it or exits.
         let _ = std::io::stdin().read(&mut [0]);
     });
     tokio::select! {
@@ -55,7 +55,8 @@ async fn main() {
     say("end", "-", &[worker]);
 }
 
-/// One line: the time in milliseconds, what, which shard, and the rest. Whole, also if the process is killed then.
+/// Prints one line: the time in milliseconds, the event, the shard and further fields. The line is complete even if the
+/// process is killed.
 fn say(what: &str, shard: &str, rest: &[&str]) {
     let at = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -140,7 +141,7 @@ impl Processor for Teller {
         if self.checkpointed.elapsed() < CHECKPOINT_EVERY {
             return Ok(());
         }
-        // Now at the end, now in the middle, which may lie in the middle of an aggregated record.
+        // Checkpoints alternately at the end of a batch and in its middle, which may be inside an aggregated record.
         self.turn += 1;
         let at = if self.turn.is_multiple_of(2) {
             records.len() - 1

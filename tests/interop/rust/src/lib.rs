@@ -1,1 +1,1 @@
-//! Nothing: the suite is in tests/sqs.rs.
+//! An empty library. The tests are in `tests/`.

@@ -1,4 +1,4 @@
-//! A function by AWS's runtime for Rust, unmodified, run by `levada functions run`.
+//! Runs a function that uses AWS's unmodified Rust runtime under `levada functions run`.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-/// The supervisor; killed if the test ends before it.
+/// The supervisor process, which is killed when it is dropped.
 struct Running(Child);
 
 impl Drop for Running {
@@ -17,7 +17,7 @@ impl Drop for Running {
     }
 }
 
-/// Head and body of an answer.
+/// Sends a request, and returns the head and the body of the response.
 fn ask(endpoint: &str, method: &str, path: &str, body: &str) -> (String, Value) {
     let host = endpoint.strip_prefix("http://").unwrap();
     let mut stream = TcpStream::connect(host).unwrap();
@@ -34,13 +34,13 @@ fn ask(endpoint: &str, method: &str, path: &str, body: &str) -> (String, Value) 
 }
 
 #[test]
-fn a_function_of_lambda_runtime() {
+fn function_built_with_lambda_runtime_can_be_invoked() {
     let endpoint = std::env::var("LEVADA_OPEN_ENDPOINT").expect("LEVADA_OPEN_ENDPOINT");
     let Ok(levada) = std::env::var("LEVADA_BIN") else {
         eprintln!("skipped: LEVADA_BIN names no program to run functions by");
         return;
     };
-    // `run` builds it, into the directory above the tests.
+    // The `run` script builds the function into the parent of the test binaries' directory.
     let tests = std::env::current_exe().unwrap();
     let function = tests.ancestors().nth(2).unwrap().join("greeting");
     let name = format!("rust-{}", std::process::id());
@@ -56,7 +56,7 @@ fn a_function_of_lambda_runtime() {
         .0
         .starts_with("http/1.1 200")
     {
-        assert!(Instant::now() < deadline, "nobody runs {name}");
+        assert!(Instant::now() < deadline, "no host runs {name}");
         std::thread::sleep(Duration::from_millis(20));
     }
     let invocations = format!("{path}/invocations");

@@ -1,4 +1,4 @@
-//! The AWS SDK for Rust, unmodified, and its streams against the node at LEVADA_ENDPOINT.
+//! Tests Kinesis with the unmodified AWS SDK for Rust, against the node at LEVADA_ENDPOINT.
 
 #[path = "../library/clients.rs"]
 mod clients;
@@ -97,7 +97,7 @@ async fn records_are_put_and_read_in_order() {
 }
 
 #[tokio::test]
-async fn errors_have_their_types() {
+async fn errors_map_to_the_sdk_error_types() {
     let client = client();
     let missing = client.describe_stream_summary().stream_name("rust-nothing");
     let error = missing.send().await.unwrap_err().into_service_error();

@@ -1,4 +1,4 @@
-//! The AWS SDK for Rust, unmodified, and its topics against the node at LEVADA_ENDPOINT.
+//! Tests SNS with the unmodified AWS SDK for Rust, against the node at LEVADA_ENDPOINT.
 
 #[path = "../library/clients.rs"]
 mod clients;
@@ -13,7 +13,7 @@ use aws_sdk_sns::primitives::Blob;
 use aws_sdk_sns::types::{MessageAttributeValue, PublishBatchRequestEntry, Tag};
 use aws_sdk_sqs::types::{Message, QueueAttributeName};
 
-/// A client of topics, and one of queues of the same account.
+/// An SNS client and an SQS client of the same account.
 fn clients() -> (Client, aws_sdk_sqs::Client) {
     let endpoint = &std::env::var("LEVADA_ENDPOINT").expect("LEVADA_ENDPOINT");
     let config = Config::builder()
@@ -43,7 +43,7 @@ fn name(suffix: &str) -> String {
     format!("rust-{}-{thread}{suffix}", now.as_nanos())
 }
 
-/// The URL of a new queue that has subscribed, and the subscription's ARN.
+/// Creates and subscribes a queue. Returns its URL and the subscription's ARN.
 async fn subscribed(
     clients: &(Client, aws_sdk_sqs::Client),
     topic: &str,
@@ -76,7 +76,7 @@ async fn subscribed(
     (url, made.subscription_arn.unwrap())
 }
 
-/// So many messages of a queue, or fewer if no more come.
+/// Receives `count` messages, or fewer if no more arrive.
 async fn receive(sqs: &aws_sdk_sqs::Client, url: &str, count: usize) -> Vec<Message> {
     let mut got = Vec::new();
     while got.len() < count {
@@ -133,7 +133,7 @@ async fn a_topic_has_attributes_and_tags_and_is_deleted() {
 }
 
 #[tokio::test]
-async fn queues_get_a_message_raw_and_in_its_document_by_their_filters() {
+async fn queues_receive_matching_messages_raw_or_in_an_envelope() {
     let both = clients();
     let (sns, sqs) = &both;
     let made = sns.create_topic().name(name("")).send().await.unwrap();
@@ -181,7 +181,7 @@ async fn queues_get_a_message_raw_and_in_its_document_by_their_filters() {
 }
 
 #[tokio::test]
-async fn a_fifo_topic_keeps_order_and_takes_an_id_once() {
+async fn fifo_topic_preserves_order_and_deduplicates() {
     let both = clients();
     let (sns, sqs) = &both;
     let create = sns.create_topic().name(name(".fifo"));
@@ -205,7 +205,7 @@ async fn a_fifo_topic_keeps_order_and_takes_an_id_once() {
 }
 
 #[tokio::test]
-async fn errors_have_their_own_types() {
+async fn errors_map_to_the_sdk_error_types() {
     let (sns, _) = clients();
     let made = sns.create_topic().name(name("")).send().await.unwrap();
     let topic = made.topic_arn.unwrap();

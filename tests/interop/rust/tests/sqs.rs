@@ -184,7 +184,7 @@ async fn batches_report_each_entry() {
 }
 
 #[tokio::test]
-async fn a_fifo_queue_keeps_order_and_takes_an_id_once() {
+async fn fifo_queue_preserves_order_and_deduplicates() {
     let client = client();
     let url = queue(
         &client,
@@ -210,7 +210,7 @@ async fn a_fifo_queue_keeps_order_and_takes_an_id_once() {
 }
 
 #[tokio::test]
-async fn errors_have_their_own_types() {
+async fn errors_map_to_the_sdk_error_types() {
     let client = client();
     let url = queue(&client, &name(), &[]).await;
     let error = client
@@ -270,7 +270,7 @@ async fn errors_have_their_own_types() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_poll_wakes() {
+async fn long_poll_returns_when_a_message_arrives() {
     let client = client();
     let url = queue(&client, &name(), &[]).await;
     let poll = tokio::spawn({

@@ -1,5 +1,5 @@
-//! The library for Rust (`clients/rust`) in one process with a node at LEVADA_ENDPOINT: what befalls single records, processors and
-//! leases. What befalls whole applications is in `library/`.
+//! Tests the Rust library (`clients/rust`) against the node at LEVADA_ENDPOINT: individual records, processors and
+//! leases. Tests of whole applications are in `library/`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ async fn ranges(client: &aws_sdk_kinesis::Client, name: &str) -> HashMap<String,
         .collect()
 }
 
-/// Says what befalls it, and does with the records what the test wants.
+/// A processor that reports its lifecycle events, and passes records to the test's handler.
 struct Teller<F> {
     shard: String,
     told: mpsc::UnboundedSender<Told>,
@@ -104,7 +104,7 @@ where
     }
 }
 
-/// What a test does with records.
+/// A test's handler for records.
 trait AsyncProcess: Send + Sync + 'static {
     fn process(
         &self,
@@ -112,13 +112,13 @@ trait AsyncProcess: Send + Sync + 'static {
         checkpointer: &mut Checkpointer,
     ) -> impl Future<Output = Result<(), ProcessorError>> + Send;
 
-    /// When a processor begins.
+    /// Called when a processor starts.
     fn initialize(&self, _: &Checkpoint) -> impl Future<Output = ()> + Send {
         async {}
     }
 }
 
-/// Nothing.
+/// A handler that does nothing.
 struct Look;
 
 impl AsyncProcess for Look {
@@ -133,7 +133,7 @@ fn settings(stream: &str) -> ConsumerSettings {
     settings.read = Read::Polling {
         pause: Duration::from_millis(50),
     };
-    // A busy machine may write for seconds.
+    // On a busy machine, a write can take seconds.
     settings.lease_duration = Duration::from_secs(12);
     settings
 }
@@ -161,7 +161,7 @@ async fn next(events: &mut mpsc::UnboundedReceiver<Told>) -> Told {
     event.await.expect("an event in time").expect("a consumer")
 }
 
-/// Data of records until so many came; the lost and begun are passed over.
+/// Collects the data of `count` records, skipping the events of started processors and lost leases.
 async fn data(events: &mut mpsc::UnboundedReceiver<Told>, count: usize) -> Vec<String> {
     let mut found = Vec::new();
     while found.len() < count {
@@ -178,18 +178,18 @@ async fn data(events: &mut mpsc::UnboundedReceiver<Told>, count: usize) -> Vec<S
 async fn put(client: &aws_sdk_kinesis::Client, stream: &str, range: std::ops::Range<usize>) {
     let producer = Producer::start(client.clone(), ProducerSettings::new(stream));
     for n in range {
-        // Its receipt is dropped: closing waits for it all the same.
+        // The receipt is dropped, but `close` still waits for the record.
         drop(producer.put("k", n.to_string()).await.unwrap());
     }
     producer.close().await.unwrap();
 }
 
 #[tokio::test]
-async fn after_a_split_every_record_is_where_it_belongs() {
+async fn records_reach_the_correct_shard_after_a_split() {
     let (client, name) = stream(1).await;
     let producer = Producer::start(client.clone(), ProducerSettings::new(&name));
     drop(producer.put("k", "before").await.unwrap());
-    // Now it knows the shards as they were.
+    // The producer now has the shard map from before the split.
     producer.flush().await.unwrap();
     let split = client
         .split_shard()
@@ -223,7 +223,7 @@ async fn after_a_split_every_record_is_where_it_belongs() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_put_is_told_record_by_record() {
+async fn put_failures_are_reported_per_record() {
     let (client, name) = stream(1).await;
     let mut wanted = ProducerSettings::new(&name);
     wanted.buffer_bytes = 1;
@@ -255,8 +255,8 @@ async fn what_cannot_be_put_is_told_record_by_record() {
 }
 
 #[tokio::test]
-async fn what_nobody_answers_is_given_up() {
-    // Nobody listens there.
+async fn put_to_an_unreachable_endpoint_fails_after_the_retry_period() {
+    // No server listens on this port.
     let client = clients::kinesis("http://127.0.0.1:1");
     let mut wanted = ProducerSettings::new("lib-unreachable");
     wanted.try_for = Duration::from_millis(300);
@@ -270,17 +270,17 @@ async fn what_nobody_answers_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_full_producer_waits_and_goes_on() {
+async fn put_blocks_while_the_buffer_is_full_and_then_resumes() {
     let (client, name) = stream(1).await;
     let mut wanted = ProducerSettings::new(&name);
     wanted.record_bytes = 1_000;
     wanted.buffer_bytes = 3_000;
-    // Nothing goes before it is told to: so room comes by what was put, and by nothing else.
+    // The linger time never expires, so only full aggregates free buffer space.
     wanted.linger = Duration::from_secs(3_600);
     wanted.aggregate_bytes = 1_000;
     let producer = Producer::start(client, wanted);
     let mut receipts = Vec::new();
-    // Two of them fill the record, and go; the buffer holds three at most.
+    // Two records fill an aggregate, which is then sent. The buffer holds at most three.
     for n in 0..20 {
         receipts.push(
             producer
@@ -298,7 +298,7 @@ async fn a_full_producer_waits_and_goes_on() {
 }
 
 #[tokio::test]
-async fn what_waits_in_a_dropped_producer_is_put_still() {
+async fn dropped_producer_still_sends_its_buffered_records() {
     let (client, name) = stream(1).await;
     let mut wanted = ProducerSettings::new(&name);
     wanted.linger = Duration::from_secs(3_600);
@@ -319,7 +319,7 @@ impl AsyncProcess for Stumble {
     ) -> Result<(), ProcessorError> {
         match self.0.fetch_add(1, Ordering::SeqCst) {
             0 => {
-                // The first two are done.
+                // Checkpoints the first two records.
                 checkpointer
                     .checkpoint_at(&records.records[1].position)
                     .await?;
@@ -332,7 +332,7 @@ impl AsyncProcess for Stumble {
 }
 
 #[tokio::test]
-async fn after_a_failure_and_a_panic_it_goes_on_behind_the_checkpoint() {
+async fn processing_resumes_after_the_checkpoint_following_an_error_or_panic() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..5).await;
     let (consumer, mut events) = consume(settings(&name), Stumble(AtomicUsize::new(0)));
@@ -355,7 +355,7 @@ async fn after_a_failure_and_a_panic_it_goes_on_behind_the_checkpoint() {
     consumer.shutdown().await.unwrap();
 }
 
-/// Fails whenever it is given something, and where it begins anew it waits for the end.
+/// Fails on every batch. After a restart, its initialization blocks until the test releases it.
 struct Hopeless {
     ends: tokio::sync::Semaphore,
 }
@@ -367,13 +367,13 @@ impl AsyncProcess for Hopeless {
 
     async fn initialize(&self, at: &Checkpoint) {
         assert_eq!(*at, Checkpoint::TrimHorizon);
-        // The first one has a permit, those after it have none until the test gives some.
+        // Only the first processor has a permit. Later ones wait until the test adds more.
         self.ends.acquire().await.unwrap().forget();
     }
 }
 
 #[tokio::test]
-async fn a_processor_that_is_given_nothing_has_nothing_to_checkpoint() {
+async fn processor_without_records_does_not_advance_the_checkpoint() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..3).await;
     let wanted = settings(&name);
@@ -389,10 +389,10 @@ async fn a_processor_that_is_given_nothing_has_nothing_to_checkpoint() {
         told: told.clone(),
         with: Arc::clone(&shared),
     });
-    // The first one fails; the second one begins, and is told to end before it is given anything.
+    // The first processor fails. The second one starts, and is shut down before it gets any records.
     assert_eq!(data(&mut events, 3).await.len(), 3);
     assert!(matches!(next(&mut events).await, Told::Began(_)));
-    // It is told first, as what is named first is polled first.
+    // `biased` polls the shutdown first, so it is requested before the permit is added.
     let (ended, ()) = tokio::join!(biased; consumer.shutdown(), async { with.ends.add_permits(1) });
     ended.unwrap();
     let got = clients::dynamodb(&endpoint()).get_item().table_name(table);
@@ -404,7 +404,7 @@ async fn a_processor_that_is_given_nothing_has_nothing_to_checkpoint() {
     );
 }
 
-/// Takes its own lease away before it checkpoints.
+/// Assigns its own lease to another owner before it checkpoints.
 struct Robbed {
     table: String,
     seen: mpsc::UnboundedSender<CheckpointError>,
@@ -436,11 +436,11 @@ impl AsyncProcess for Robbed {
 }
 
 #[tokio::test]
-async fn who_has_lost_its_lease_cannot_checkpoint() {
+async fn checkpoint_fails_after_the_lease_is_lost() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..3).await;
     let mut wanted = settings(&name);
-    // After that the thief's is free.
+    // The stolen lease expires after this time.
     wanted.lease_duration = Duration::from_secs(3);
     let table = wanted.application.clone();
     let (seen, mut errors) = mpsc::unbounded_channel();
@@ -463,16 +463,16 @@ async fn who_has_lost_its_lease_cannot_checkpoint() {
         AttributeValue::S("TRIM_HORIZON".to_owned())
     );
     assert_eq!(item["leaseOwner"], AttributeValue::S("thief".to_owned()));
-    // The thief renews nothing, so the lease comes back, and all records with it.
+    // The other owner never renews the lease, so the worker regains it and rereads all records.
     assert_eq!(data(&mut events, 3).await, ["0", "1", "2"]);
     consumer.shutdown().await.unwrap();
 }
 
 #[tokio::test]
-async fn an_application_begins_where_it_is_told_to() {
+async fn application_starts_at_its_initial_position() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..3).await;
-    // Times of arrival have milliseconds.
+    // Arrival times have millisecond resolution.
     tokio::time::sleep(Duration::from_millis(20)).await;
     let between = SystemTime::now();
     tokio::time::sleep(Duration::from_millis(20)).await;
@@ -501,7 +501,8 @@ async fn an_application_begins_where_it_is_told_to() {
                     "{start:?} {read:?}"
                 );
             } else {
-                // It may have begun or be about to: what is put again and again is seen at last, and nothing older.
+                // The consumer may not have started yet, so put repeatedly until a record arrives. No older record may
+                // arrive.
                 let came = loop {
                     let came = client.put_record().stream_name(&name).partition_key("late");
                     came.data(aws_sdk_kinesis::primitives::Blob::new("late"))
@@ -521,7 +522,7 @@ async fn an_application_begins_where_it_is_told_to() {
     }
 }
 
-/// Takes longer than the workers take between two looks at the leases.
+/// Takes longer than the interval at which workers scan the leases.
 struct Slow;
 
 impl AsyncProcess for Slow {
@@ -532,9 +533,9 @@ impl AsyncProcess for Slow {
 }
 
 #[tokio::test]
-async fn what_was_merged_is_read_when_both_its_parents_are_done() {
+async fn merged_shard_is_read_after_both_parents_are_finished() {
     let (client, name) = stream(2).await;
-    // "k" is in one of the two; the other one ends at once.
+    // "k" belongs to one of the two shards, so the other one is finished immediately.
     put(&client, &name, 0..3).await;
     let merge = client.merge_shards().stream_name(&name);
     let merge = merge.shard_to_merge("shardId-000000000000");
@@ -552,7 +553,7 @@ async fn what_was_merged_is_read_when_both_its_parents_are_done() {
             Told::Began(start) => order.push(format!("begin {}", &start.shard_id[19..])),
             Told::Ended(shard) => order.push(format!("end {}", &shard[19..])),
             Told::Given(records) => came.extend(records.into_iter().map(|r| r.data)),
-            Told::Lost => panic!("nobody else is there"),
+            Told::Lost => panic!("there is no other worker"),
         }
     }
     assert_eq!(came, ["0", "1", "2", "3", "4"]);
@@ -564,7 +565,7 @@ async fn what_was_merged_is_read_when_both_its_parents_are_done() {
 }
 
 #[tokio::test]
-async fn a_processor_that_does_not_end_in_time_is_ended() {
+async fn processor_that_exceeds_the_shutdown_timeout_is_aborted() {
     let (client, name) = stream(1).await;
     put(&client, &name, 0..1).await;
     let mut wanted = settings(&name);
@@ -579,7 +580,7 @@ async fn a_processor_that_does_not_end_in_time_is_ended() {
 }
 
 #[tokio::test]
-async fn a_consumer_of_no_stream_says_so() {
+async fn consumer_of_a_missing_stream_returns_an_error() {
     let mut wanted = settings("lib-no-stream");
     wanted.read = Read::FanOut;
     let (mut consumer, _events) = consume(wanted, Look);

@@ -14,11 +14,6 @@ const FILES_MAX: usize = 6;
 /// (a file of the circle, its files at most, why they stay together).
 const LARGER: &[(&str, usize, &str)] = &[
     (
-        "crates/core/broker/src/broker.rs",
-        18,
-        "the broker is one type that owns the state of each kind of data, whose files add its methods",
-    ),
-    (
         "crates/core/cluster/src/cluster.rs",
         9,
         "so is the cluster, whose operations begin what its tasks finish",

@@ -1,20 +1,15 @@
 //! The handle on queues, streams, tables and topics that the gateway uses.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 
-use bytes::Bytes;
-use levada_engine::Arrival;
-use levada_replica::Group;
-use levada_router::{DropReason, Dropped, RouteError, Router, Supervisor, Watcher};
+use levada_router::{RouteError, Router, Supervisor};
+use levada_types::boxed;
 use levada_types::clock::Clock;
-use levada_types::{PartitionId, QueueId, boxed};
 
-use crate::broadcast::{self, Channel, Listener, Listeners};
-use crate::counts::{Counted, CountedOf, Counts, Samples};
-use crate::metadata::state::{Admission, State as MetadataState};
-use crate::tiering::State as TieringState;
-use crate::usage::local::LocalUsage;
-use crate::{Shutdown, dropped, homes, queues, scrub, streams, tables, topics};
+use crate::state::State;
+use crate::state::metadata_quota::Admission;
+use crate::state::metric_samples::{Counted, CountedOf, Samples};
+use crate::state::shutdown::Shutdown;
 
 /// A node's access to queues, streams, tables and topics; cheap to clone.
 #[derive(Clone)]
@@ -22,65 +17,6 @@ pub struct Broker {
     pub(crate) router: Router,
     pub(crate) state: Arc<State>,
     pub(crate) admission: Admission,
-}
-
-/// What a node keeps in memory for its broker. It is made before the router, which holds it, so it can't hold a router
-/// itself.
-#[derive(Default)]
-pub struct State {
-    pub(crate) queues: queues::State,
-    pub(crate) streams: streams::State,
-    pub(crate) tables: tables::Tables,
-    pub(crate) tiering: TieringState,
-    pub(crate) scrub: scrub::State,
-    pub(crate) topics: topics::State,
-    pub(crate) homes: Arc<homes::Homes>,
-    pub(crate) listeners: Listeners,
-    pub(crate) counts: Counts,
-    pub(crate) trace_history: OnceLock<Weak<dyn TraceHistory>>,
-    pub(crate) metadata: MetadataState,
-    shutdown: Shutdown,
-    pub(crate) usage: Arc<LocalUsage>,
-}
-
-/// The history of traced messages on one node.
-pub trait TraceHistory: Send + Sync {
-    /// Records arrivals in a partition that this node leads.
-    fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]);
-    /// Executes an encoded query. `None` if it is malformed.
-    fn search(&self, query: Bytes) -> Option<Bytes>;
-}
-
-impl State {
-    pub(crate) fn trace_history(&self) -> Option<Arc<dyn TraceHistory>> {
-        self.trace_history.get()?.upgrade()
-    }
-}
-
-impl Watcher for State {
-    fn claimable(&self, router: &Router, queue: QueueId, partition: PartitionId) {
-        let catalog = router.catalog();
-        if !self.queues.note_ready(catalog, queue, partition)
-            && catalog.read(|rows| rows.topic(queue.0).is_some() || rows.next_queue_id() <= queue)
-        {
-            self.topics.fan_out_added.notify_one();
-        }
-    }
-
-    fn expired(&self, router: &Router, queue: QueueId, count: u64) {
-        dropped::count_expired(router, queue, count);
-    }
-
-    fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]) {
-        if let Some(history) = self.trace_history() {
-            history.arrived(partition, arrivals);
-        }
-    }
-
-    fn taken_over(&self, router: &Router, group: &Group) {
-        self.queues.take_over(router.catalog(), group);
-        self.topics.fan_out_added.notify_one();
-    }
 }
 
 impl Broker {
@@ -159,26 +95,6 @@ impl Broker {
     pub fn clock(&self) -> Clock {
         let clock = self.router.replicas().clock().clone();
         Clock::new(move || clock.now_or_wall())
-    }
-
-    /// Counts records of the resource `arn` that reached neither their destination nor a failure destination.
-    pub fn count_dropped(&self, service: &'static str, arn: &str, reason: DropReason, count: u64) {
-        dropped::count(&self.router, service, arn, reason, count);
-    }
-
-    /// The records that this node has discarded since it started.
-    pub fn dropped(&self) -> Vec<Dropped> {
-        self.router.dropped().all()
-    }
-
-    /// Sends a message to the reachable peers without waiting. It can be lost.
-    pub fn broadcast(&self, channel: Channel, message: &Bytes) {
-        broadcast::send(&self.router, channel, message);
-    }
-
-    /// Passes the peers' messages to `listener`, which must not own the broker. A channel retains its first listener.
-    pub fn on_broadcast(&self, channel: Channel, listener: Listener) {
-        self.state.listeners.set(channel, listener);
     }
 
     /// Takes out what was counted since it was last taken.

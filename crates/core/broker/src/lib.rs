@@ -1,77 +1,85 @@
-//! What a client can ask for: queues, streams, tables and topics, on any node.
+//! Queues, streams, tables and topics, accessible from any node.
 //!
-//! Each kind has a folder. Its code finds the row in this node's copy of the catalog, chooses a partition, and has the
-//! router send a command there or query the partition's leader. Nothing here knows how the cluster changes, HTTP, or
-//! AWS's words.
+//! An operation finds the resource in the local catalog, chooses a partition, and uses the router to propose a command
+//! there or to query the partition's leader. This crate is independent of HTTP, the AWS protocols and cluster management.
+//!
+//! # Layers
+//!
+//! A module imports only modules that precede it in this table. `cargo xtask tidy` rejects import cycles, both between
+//! files and between top-level modules.
+//!
+//! | Layer | Modules | Contents |
+//! |---|---|---|
+//! | data | `model` | [`Queue`], [`Stream`], [`Table`] and [`Topic`], parsed from catalog rows |
+//! | | `state` | [`State`]: a node's caches and other in-memory state |
+//! | handle | `broker` | [`Broker`]: the router and the state. The later modules add its methods |
+//! | common operations | `catalog`, `peers` | catalog values, the change feed and the metadata quota; messaging between nodes |
+//! | resources | `tables`, `queues`, `streams`, `topics` | the operations on each kind of resource |
+//! | | `internal_tables` | key-value storage for services |
+//! | | `resources` | operations on several kinds: listing, usage, policies, scale-out |
+//! | maintenance | `scrub`, `tiering` | background verification; uploads to the object store |
+//! | wiring | `hooks` | registers the request handlers and background tasks with the router |
 
-mod broadcast;
 mod broker;
-mod cached;
-mod catalog_feed;
-mod checkpoints;
-mod counts;
-mod documents;
-mod dropped;
-mod duties;
-mod everything;
-mod growth;
-mod home_calls;
-mod homes;
-mod metadata;
+mod catalog;
+mod hooks;
+mod internal_tables;
+mod model;
 mod outbox;
+mod peers;
 mod queues;
-mod resource_policies;
+mod resources;
 mod scrub;
-mod shared_store;
-mod shutdown;
 mod stack_store;
+mod state;
 mod streams;
 mod tables;
 mod tiering;
 mod topics;
 mod traces;
-mod usage;
-mod values;
 
-pub use broadcast::{Channel, Listener};
-pub use broker::{Broker, State, TraceHistory};
-pub use catalog_feed::{CatalogFeed, Changes};
-pub use counts::{Counted, CountedOf, DeliveredTo, Samples};
-pub use documents::{Document, DocumentError, decode_row};
-pub use dropped::{
-    EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
+pub use broker::Broker;
+pub use catalog::{
+    CatalogFeed, Changes, Document, DocumentError, MembershipView, MetadataStatus, decode_row,
 };
-pub use homes::{HomeAnswer, HomeKind};
+pub use internal_tables::table::{Before, Put as PutResult};
 pub use levada_engine::Selection;
 pub use levada_replica::{RowKey, RowWatch};
 pub use levada_router::{
     Change, ClaimGuard, DropReason, Dropped, NO_RELEASE_CANARY, RouteError, tier, with_write_expiry,
 };
-pub use metadata::MetadataStatus;
-pub use metadata::state::Admission;
+pub use model::{
+    Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage, Stream, Table,
+    Topic, hash_of,
+};
 pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};
 pub use queues::{
-    DeadLetters, DeliveryFailure, GuardedReceive, MessageState, PEEKED_MAX, PartHolds, Peek,
-    PeekedMessage, Queue, QueueCounts, QueuePart, QueueSettings, ReceiveOptions, Received,
-    ReceivedMessage,
+    DeadLetters, GuardedReceive, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage,
+    QueuePart,
 };
-pub use resource_policies::PolicyEdit;
+pub use resources::PolicyEdit;
+pub use resources::dropped_records::{
+    EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
+};
 pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
-pub use shutdown::{Shutdown, WorkGuard};
 pub use stack_store::{StackStore, StackWrite};
+pub use state::metadata_quota::Admission;
+pub use state::metric_samples::{Counted, CountedOf, DeliveredTo, Samples};
+pub use state::peer_handlers::{Channel, HomeAnswer, HomeKind, Listener};
+pub use state::queues::delivery_failures::DeliveryFailure;
+pub use state::shutdown::{Shutdown, WorkGuard};
+pub use state::streams::subscriptions::{SubscriptionKey, SubscriptionRefused};
+pub use state::streams::watches::{ShardEnd, StreamView};
+pub use state::topics::subscribers::{Audience, Subscription};
+pub use state::usage::StoredBytes;
+pub use state::{State, TraceHistory};
 pub use streams::{
-    Letters, Put, Resharding, ShardEnd, ShardEnds, ShardRead, Stream, StreamCounts, StreamQueue,
-    StreamReceipt, StreamRecord, StreamView, StreamWatch, SubscriptionKey, SubscriptionRefused,
-    hash_of, keep_streams,
+    Letters, Put, Resharding, ShardEnds, ShardRead, StreamCounts, StreamQueue, StreamReceipt,
+    StreamRecord, StreamWatch, keep_streams,
 };
-pub use tables::Table;
-pub use tables::blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
-pub use tables::own::{Before, Put as PutResult};
+pub use tables::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 pub use tiering::{TIERING_TASK, TieringStatus, run_tiering, scrub_tiered};
 pub use topics::{
-    Audience, Destination, FanOutPage, Outgoing, PendingFanOut, PublishError, ReplayWatch,
-    Subscribed, Subscription, Topic, keep_topics,
+    Destination, FanOutPage, Outgoing, PendingFanOut, PublishError, ReplayWatch, Subscribed,
+    keep_topics,
 };
-
-pub use usage::StoredBytes;
-pub use values::MembershipView;

@@ -10,8 +10,9 @@ use bytes::{Bytes, BytesMut};
 use levada_router::RouteError;
 use levada_types::boxed;
 
-use crate::tables::own::{self, Before, Change, OwnTable, Put};
-use crate::{Broker, Table};
+use crate::broker::Broker;
+use crate::internal_tables::table::{self as own, Before, Change, OwnTable, Put};
+use crate::model::Table;
 
 const OUTBOX: OwnTable = OwnTable("outbox");
 /// Limit of entries that are kept.

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use levada_router::RouteError;
 use levada_types::{NodeId, boxed};
 
-use crate::Broker;
-use crate::tables::own::{self, Before, Change, OwnTable, Put};
+use crate::broker::Broker;
+use crate::internal_tables::table::{self as own, Before, Change, OwnTable, Put};
 
 const TABLE: OwnTable = OwnTable("stacks");
 

@@ -8,7 +8,8 @@ use levada_router::{Duties, method};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, boxed};
 
-use crate::broker::{Broker, State, TraceHistory};
+use crate::broker::Broker;
+use crate::state::{State, TraceHistory};
 
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -9,8 +9,8 @@ use levada_rpc::{Class, RemoteError};
 use levada_types::{PartitionId, QueueId};
 use prost::Message as _;
 
-use super::QueueCounts;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::QueueCounts;
 
 impl Broker {
     /// Counts of one part, from its leader; from this node's replica if the leader does not answer.

@@ -9,9 +9,10 @@ use futures::future::OptionFuture;
 use levada_router::{RouteError, StandingClaim};
 use tokio::time::{Instant, timeout_at};
 
-use super::messages::{claim_command, next_of};
-use super::{GuardedReceive, ReceiveOptions, Source};
-use crate::Broker;
+use super::guarded_receive::GuardedReceive;
+use super::messages::{Source, claim_command, next_of};
+use crate::broker::Broker;
+use crate::model::ReceiveOptions;
 
 /// A poll on several parts first relies on the local replicas. These may lag, so after this time it queries the leaders.
 const QUERY_LEADERS_AFTER: Duration = Duration::from_millis(250);

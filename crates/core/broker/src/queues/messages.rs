@@ -16,8 +16,9 @@ use levada_engine::proto::{
 use levada_router::{ClaimGuard, REQUEST_TIMEOUT, Route, RouteError};
 use levada_types::{PartitionId, QueueId, Receipt, boxed};
 
-use super::{GuardedReceive, Parts, Queue, ReceiveOptions, Received};
-use crate::Broker;
+use super::guarded_receive::GuardedReceive;
+use crate::broker::Broker;
+use crate::model::{Parts, Queue, ReceiveOptions, Received};
 
 /// When a partition has had no live leader for this long, a receive goes on to the queue's other parts.
 const RECEIVE_FAILOVER: Duration = Duration::from_millis(120);

@@ -13,7 +13,7 @@ use levada_replica::Group;
 use levada_types::{PartitionId, QueueId};
 use tokio::time::Instant;
 
-use crate::Broker;
+use crate::broker::Broker;
 
 /// Limit of messages in one step.
 const STEP_MESSAGES_MAX: usize = 64;

@@ -14,8 +14,10 @@ use levada_rpc::RemoteError;
 use levada_types::{NodeId, PartitionId, QueueId, Timestamp, boxed};
 use prost::Message as _;
 
-use super::{DeliveryFailure, Queue, QueueCounts, State};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::{Queue, QueueCounts};
+use crate::state::queues::State;
+use crate::state::queues::delivery_failures::DeliveryFailure;
 
 /// Limit of messages in one peek: each may have to be read from the disk by itself.
 pub const PEEKED_MAX: usize = 100;

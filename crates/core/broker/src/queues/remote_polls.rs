@@ -1,8 +1,7 @@
 //! Long polls on queue parts without a local copy: for each such part one request waits at the part's leader until
 //! there is something to receive, however many polls are parked here.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,12 +9,12 @@ use levada_replica::Group;
 use levada_router::method::{self, malformed, not_leader};
 use levada_router::{Question, Route, RouteError, Router, proto};
 use levada_rpc::{Class, RemoteError};
-use levada_types::{PartitionId, QueueId};
+use levada_types::QueueId;
 use prost::Message as _;
 use tokio::time::Instant;
 
-use super::Parts;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::Parts;
 
 /// Limit of parts that are watched at other nodes at one time; beyond it a poll is refused.
 const WATCHED_MAX: usize = 8_192;
@@ -28,16 +27,6 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(7);
 const PAUSE: Duration = Duration::from_millis(5);
 /// Pause before the same leader is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-/// Queue parts without a copy here for which this node has a request open at the leader.
-#[derive(Default)]
-pub(crate) struct RemotePolls(Mutex<BTreeSet<(QueueId, PartitionId)>>);
-
-impl RemotePolls {
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<(QueueId, PartitionId)>> {
-        self.0.lock().unwrap_or_else(|e| e.into_inner())
-    }
-}
 
 impl Broker {
     /// Watches those parts of a queue that have no copy here. The caller must have parked its poll already.

@@ -4,8 +4,8 @@ use levada_engine::proto::{Removal, RemoveMessages, command, outcome};
 use levada_router::RouteError;
 use levada_types::{PartitionId, boxed};
 
-use super::Queue;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::Queue;
 
 /// The first partition format with `RemoveMessages`.
 const FORMAT: u32 = 5;

@@ -16,9 +16,9 @@ use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::messages::PartClaims;
-use super::{Queue, ReceiveOptions, by_partition};
-use crate::Broker;
+use super::messages::{PartClaims, by_partition};
+use crate::broker::Broker;
+use crate::model::{Queue, ReceiveOptions};
 
 /// The first partition format whose nodes all route sends by group.
 const FORMAT: u32 = 5;

@@ -11,8 +11,10 @@ use levada_router::Router;
 use levada_router::scrub::{BlockId, ScrubReader, Verdict};
 use levada_types::PartitionId;
 
-use super::{Item, ScrubSchedule, Target, run};
-use crate::Broker;
+use super::options::ScrubSchedule;
+use super::worker::{Target, run};
+use crate::broker::Broker;
+use crate::state::scrub::progress::Item;
 
 /// Runs until the node stops.
 pub async fn scrub_disk(broker: Broker, schedule: ScrubSchedule) {

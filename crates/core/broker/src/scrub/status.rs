@@ -12,13 +12,15 @@ use levada_rpc::{CallError, Class, RemoteError};
 use levada_types::{NodeId, QueueId, boxed};
 
 use super::worker::now_ms;
-use super::{Item, Shared};
-use crate::{Broker, broker};
+use crate::broker::Broker;
+use crate::state::State;
+use crate::state::scrub::Shared;
+use crate::state::scrub::progress::Item;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Registers the handler of peer requests.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
+pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     duties.answer(method::SCRUB, state, |router, state, request| async move {
         let start = serde_json::from_slice(&request.body).map_err(method::malformed)?;
         let status = Broker::new(router, state).scrub(start);

@@ -1,16 +1,15 @@
 //! The loop of a scrubber: starts passes, checks one item at a time at a limited rate, retries findings and stores its progress.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use levada_router::scrub::{Verdict, read_time};
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::ScrubSchedule;
-use super::progress::{Item, Progress};
-use crate::Broker;
+use super::options::ScrubSchedule;
+use crate::broker::Broker;
+use crate::state::scrub::progress::{Item, Progress};
+use crate::state::scrub::{Active, Shared};
 
 /// The least that a check counts towards the rate, which limits the number of requests.
 const CHECK_BYTES_MIN: u64 = 64 << 10;
@@ -34,36 +33,6 @@ pub(crate) trait Target {
     async fn check(&mut self, item: Item, is_retry: bool) -> (Verdict, u64);
     /// Stores the progress.
     async fn save(&self, progress: Bytes) -> Result<(), String>;
-}
-
-/// The state of a running scrubber.
-#[derive(Clone)]
-pub(super) struct Active {
-    pub(super) interval: Duration,
-    pub(super) progress: Progress,
-    pub(super) list_error: Option<String>,
-    pub(super) save_error: Option<String>,
-}
-
-/// What a scrubber shares with requests. It is empty while the scrubber does not run on this node.
-#[derive(Default)]
-pub(crate) struct Shared {
-    active: Mutex<Option<Active>>,
-    requested: Notify,
-}
-
-impl Shared {
-    pub(super) fn lock(&self) -> MutexGuard<'_, Option<Active>> {
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Starts a pass, unless one is running.
-    pub(super) fn request_pass(&self, now_ms: u64) {
-        if let Some(active) = &mut *self.lock() {
-            active.progress.start(now_ms);
-            self.requested.notify_one();
-        }
-    }
 }
 
 pub(super) fn now_ms(broker: &Broker) -> u64 {

@@ -16,8 +16,9 @@ use levada_types::limits::{
 use tokio::time::Instant;
 
 use super::reshard::{Resharding, with_children};
-use super::{hash_of, is_open};
-use crate::{Broker, Changes};
+use crate::broker::Broker;
+use crate::catalog::Changes;
+use crate::model::{hash_of, is_open};
 
 const DAY_MS: u64 = 86_400_000;
 /// Capacity is kept for this many times the load.

@@ -12,9 +12,9 @@ use levada_router::RouteError;
 use levada_types::limits::RECORDS_BYTES_MAX;
 use levada_types::{AccountId, PartitionId, QueueId, Region, boxed};
 
-use super::Stream;
-use crate::queues::{Parts, Source, by_partition, in_order};
-use crate::{Broker, GuardedReceive, ReceiveOptions, ReceivedMessage};
+use crate::broker::Broker;
+use crate::model::{Parts, ReceiveOptions, ReceivedMessage, Stream};
+use crate::queues::{GuardedReceive, Source, by_partition, in_order};
 
 /// A queue, and the stream that it is on.
 #[derive(Clone, Debug)]

@@ -15,9 +15,9 @@ use levada_types::{LogId, PartitionId, QueueId, Timestamp, boxed};
 use prost::Message as _;
 use tokio::time::Instant;
 
-use super::budget::ReadBudgets;
-use super::{Stream, log_of};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::{Stream, log_of};
+use crate::state::streams::read_budgets::ReadBudgets;
 
 /// A reader that waits for the next record of a shard without a local copy asks the leader this often.
 const LOOK_EVERY: Duration = Duration::from_millis(50);

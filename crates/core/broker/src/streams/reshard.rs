@@ -1,16 +1,8 @@
-//! Splits and merges shards in a stream's row: the children are added as pending, and [`super::keeper`] does the rest.
+//! Splits and merges shards in a stream's row: the children are added as pending, and [`super::reconciler`] does the rest.
 
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 
-/// Whether a shard takes records. A parent counts as open until its children take over.
-pub(super) fn is_open(shard: &ShardRow) -> bool {
-    !shard.pending && shard.end == 0
-}
-
-/// Decodes a hash key from a row's bytes.
-pub fn hash_of(bytes: &[u8]) -> u128 {
-    bytes.try_into().map_or(0, u128::from_be_bytes)
-}
+use crate::model::{hash_of, is_open};
 
 /// One step that replaces shards by new ones.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,52 +2,25 @@
 //!
 //! A reader that waits here needs no task, timer or request for each shard. The ends are hints, because replicas can lag.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_engine::proto::ShardRow;
+use levada_replica::RowKey;
 use levada_types::{PartitionId, boxed};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::{Stream, is_open, log_of};
-use crate::{Broker, RowKey};
+use crate::broker::Broker;
+use crate::model::{is_open, log_of};
+use crate::state::streams::watches::{ShardEnd, StreamView};
 
 /// The interval of requests to the leader of a shard without a local replica. It doubles while the shard is idle.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
 /// How soon a watcher notices that its local replica has stopped serving.
 const REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(20);
-
-/// The end of a shard. It is zero until it is known.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ShardEnd {
-    /// The position of the next record.
-    pub next: u64,
-    /// The size of all records so far.
-    pub bytes: u64,
-}
-
-/// A stream with the ends of its shards.
-#[derive(Default)]
-pub struct StreamView {
-    /// `None` if the stream does not exist.
-    pub stream: Option<Arc<Stream>>,
-    /// An entry for each shard of the stream's row, in the same order.
-    pub ends: Vec<ShardEnd>,
-}
-
-impl StreamView {
-    /// The end of the shard with this number.
-    pub fn end(&self, number: u32) -> ShardEnd {
-        let shards = self.stream.as_ref().map(|stream| &stream.row.shards);
-        let index = shards.and_then(|shards| shards.iter().position(|row| row.number == number));
-        index.map(|index| self.ends[index]).unwrap_or_default()
-    }
-}
 
 /// A subscription to a [`StreamView`].
 #[derive(Clone)]
@@ -66,16 +39,6 @@ impl StreamWatch {
         if self.0.changed().await.is_err() {
             std::future::pending().await
         }
-    }
-}
-
-/// The streams that have readers, by ID.
-#[derive(Default)]
-pub(super) struct Watches(Mutex<HashMap<u64, watch::Sender<StreamView>>>);
-
-impl Watches {
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, watch::Sender<StreamView>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

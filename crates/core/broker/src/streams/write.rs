@@ -9,8 +9,8 @@ use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, SpanContext, boxed};
 use tokio::time::Instant;
 
-use super::Stream;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::Stream;
 
 /// A record that is to be put.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,8 +18,8 @@ use levada_engine::proto::{
 use levada_router::{Change, RouteError, method};
 use levada_types::{AccountId, PartitionId, QueueId, boxed};
 
-use super::Table;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::Table;
 
 /// The size of the largest chunk, which is that of a full proposal.
 pub const BLOB_CHUNK_BYTES_MAX: usize = 1024 * 1024;

@@ -5,29 +5,21 @@
 //! consistent.
 
 mod blob_rpc;
-pub(crate) mod blobs;
-pub(crate) mod own;
+mod blobs;
+mod lifecycle;
 mod read;
 mod write;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use levada_engine::proto::{
-    self, DropTable, SetTable, TableRow, TableSizeReply, catalog, catalog_outcome, command,
-};
-use levada_engine::table_config_of;
-use levada_router::{Change, Duties, RouteError, method, unexpected};
-use levada_types::{AccountId, PartitionId, Region, boxed};
+use levada_router::{Duties, method};
 
-use crate::cached::{Cached, OwnedName};
-use crate::{Broker, broker};
+use crate::state::State;
 
-/// Tables by name.
-pub(crate) type Tables = Cached<OwnedName, Table>;
+pub use blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 
 /// Registers the answers to other nodes.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
+pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     for method in [
         method::LIST_BLOBS,
         method::READ_CHUNK,
@@ -41,188 +33,5 @@ pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
         duties.answer(method, state, |router, _, question| async move {
             read::answer(&router, question).await
         });
-    }
-}
-
-/// One version of one table; replaced as a whole when the catalog changes.
-#[derive(Clone, Debug)]
-pub struct Table {
-    /// The catalog's row.
-    pub row: TableRow,
-    /// The account that owns it.
-    pub account: AccountId,
-    /// The region it was made in.
-    pub region: Region,
-}
-
-impl Table {
-    /// From the catalog's row; `None` if its names are not valid, which whoever writes rows prevents.
-    pub fn from_row(row: TableRow) -> Option<Self> {
-        Some(Self {
-            account: row.account.parse().ok()?,
-            region: row.region.parse().ok()?,
-            row,
-        })
-    }
-
-    /// The partition that holds its items.
-    pub fn partition(&self) -> PartitionId {
-        PartitionId(self.row.partition)
-    }
-}
-
-impl Broker {
-    /// The table of that name; asks the catalog's leader before it says that there is none.
-    #[boxed]
-    pub async fn find_table(
-        &self,
-        account: AccountId,
-        region: &Region,
-        name: &str,
-    ) -> Result<Option<Arc<Table>>, RouteError> {
-        if own::is_own(name) {
-            return Ok(None);
-        }
-        self.find_any_table(account, region, name).await
-    }
-
-    /// As [`Self::find_table`], the broker's own tables included.
-    pub(crate) async fn find_any_table(
-        &self,
-        account: AccountId,
-        region: &Region,
-        name: &str,
-    ) -> Result<Option<Arc<Table>>, RouteError> {
-        self.router
-            .find_in_catalog(|| self.known_table(account, region, name))
-            .await
-    }
-
-    fn known_table(&self, account: AccountId, region: &Region, name: &str) -> Option<Arc<Table>> {
-        let key = (account, region.clone(), name.into());
-        let read = |catalog: &levada_engine::Catalog| {
-            let row = catalog.table_by_name(&account.to_string(), region.as_str(), name);
-            row.cloned().and_then(Table::from_row)
-        };
-        self.state.tables.get(self.router.catalog(), &key, read)
-    }
-
-    /// Up to `max` tables of an account in a region behind a name, by name; without the broker's own, which no user
-    /// sees.
-    pub fn tables(
-        &self,
-        account: AccountId,
-        region: &Region,
-        after: Option<&str>,
-        max: usize,
-    ) -> Vec<Table> {
-        let rows: Vec<TableRow> = self.router.catalog().read(|catalog| {
-            let found = catalog.tables_after(&account.to_string(), region.as_str(), after, max);
-            found.into_iter().cloned().collect()
-        });
-        let seen = rows.into_iter().filter(|row| !own::is_own(&row.name));
-        seen.filter_map(Table::from_row).collect()
-    }
-
-    /// The regions in which an account has tables.
-    pub fn table_regions(&self, account: AccountId) -> Vec<Region> {
-        let account = account.to_string();
-        self.router.catalog().read(|catalog| {
-            let rows = catalog
-                .tables()
-                .filter(|row| row.account == account && !own::is_own(&row.name));
-            let regions: BTreeSet<&str> = rows.map(|row| row.region.as_str()).collect();
-            regions.into_iter().flat_map(str::parse).collect()
-        })
-    }
-
-    /// Whether an account has at least `count` tables in a region. It copies none of them.
-    pub fn has_table_count(&self, account: AccountId, region: &Region, count: usize) -> bool {
-        self.router.catalog().read(|catalog| {
-            let rows =
-                catalog.tables_after(&account.to_string(), region.as_str(), None, usize::MAX);
-            rows.len() >= count
-                && rows.iter().filter(|row| !own::is_own(&row.name)).count() >= count
-        })
-    }
-
-    /// Creates a table. It can be used as soon as this returns.
-    #[boxed]
-    pub async fn create_table(&self, mut row: TableRow) -> Change<Arc<Table>> {
-        row.partition = self
-            .router
-            .place_shards(1)
-            .first()
-            .copied()
-            .unwrap_or_default();
-        self.set_table(row, 0).await
-    }
-
-    /// Replaces a table's row if its version is still the one that was read.
-    #[boxed]
-    pub async fn change_table(&self, row: TableRow) -> Change<Arc<Table>> {
-        let version = row.version;
-        self.set_table(row, version).await
-    }
-
-    async fn set_table(&self, row: TableRow, if_version: u64) -> Change<Arc<Table>> {
-        let adds_feed = row.feeds.iter().any(|feed| feed.stream == 0);
-        let set = SetTable {
-            row: Some(row),
-            if_version,
-        };
-        let table = match self.change_catalog(catalog::Kind::SetTable(set)).await? {
-            Ok(catalog_outcome::Kind::Table(row)) => {
-                Arc::new(Table::from_row(row).ok_or(RouteError::Unavailable)?)
-            }
-            other => return unexpected(other),
-        };
-        // A partition whose leader cannot be reached now is configured later: by its leader when that sees the catalog,
-        // or by the first request that finds it out of date.
-        let configured = self.configure_table(&table).await;
-        // Until then, a write through a node with an outdated catalog would bypass a new feed.
-        if adds_feed && if_version != 0 {
-            configured?;
-        }
-        Ok(Ok(table))
-    }
-
-    /// Removes a table with its items, if its version is still the one that was read.
-    #[boxed]
-    pub async fn drop_table(&self, table: &Table) -> Change<()> {
-        let drop = DropTable {
-            table: table.row.table,
-            if_version: table.row.version,
-        };
-        let dropped = self.update_catalog(catalog::Kind::DropTable(drop)).await?;
-        if dropped.is_ok() {
-            // Drops the items at once, so that a node whose catalog is behind can't write or read any more. If that
-            // fails, the partition's leader does it when it sees the catalog.
-            let kind = command::Kind::DropQueue(proto::DropQueue {
-                queue: table.row.table,
-            });
-            let _ = self.router.write(table.partition(), kind).await;
-        }
-        Ok(dropped)
-    }
-
-    /// Configures a table's partition as its row says.
-    async fn configure_table(&self, table: &Table) -> Result<(), RouteError> {
-        let configure = proto::ConfigureTable {
-            config: Some(table_config_of(&table.row)),
-        };
-        let kind = command::Kind::ConfigureTable(configure);
-        let (answer, _) = self.router.write(table.partition(), kind).await?;
-        match answer.kind {
-            Some(proto::outcome::Kind::Done(_)) => Ok(()),
-            Some(proto::outcome::Kind::Misconfigured(_)) => Err(RouteError::NoSuchTable),
-            _ => Err(RouteError::Unavailable),
-        }
-    }
-
-    /// How much a table holds.
-    #[boxed]
-    pub async fn table_size(&self, table: &Table) -> Result<TableSizeReply, RouteError> {
-        read::size(self, table).await
     }
 }

@@ -12,8 +12,8 @@ use levada_rpc::RemoteError;
 use levada_types::{QueueId, boxed};
 use prost::Message as _;
 
-use super::Table;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::Table;
 
 /// Attempts at one read, each of which may configure one more table that the partition did not know.
 const ATTEMPTS_MAX: usize = 8;

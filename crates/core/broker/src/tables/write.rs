@@ -7,8 +7,8 @@ use levada_engine::proto::{WriteItems, WriteItemsOutcome, command, item_write, o
 use levada_router::RouteError;
 use levada_types::boxed;
 
-use super::Table;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::Table;
 
 /// Attempts at one write, each of which may configure one more table that the partition did not know.
 const ATTEMPTS_MAX: usize = 8;
@@ -35,7 +35,7 @@ impl Broker {
     }
 
     /// As [`Self::write_items`], without checking free space.
-    pub(super) async fn write_items_unchecked(
+    pub(crate) async fn write_items_unchecked(
         &self,
         tables: &[Arc<Table>],
         writes: WriteItems,

@@ -8,8 +8,8 @@ use levada_router::tier::{TierError, TierStore, request};
 use levada_types::PartitionId;
 use tokio::time::sleep;
 
-use super::state::{INTERVAL, REQUEST_TIMEOUT, RETRY_PAUSE};
-use crate::Broker;
+use super::timing::{INTERVAL, REQUEST_TIMEOUT, RETRY_PAUSE};
+use crate::broker::Broker;
 
 /// Batches that are deleted concurrently.
 const BATCHES_MAX: usize = 8;

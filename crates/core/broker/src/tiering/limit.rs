@@ -19,8 +19,9 @@ use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::plan;
-use super::state::{INTERVAL, State};
-use crate::Broker;
+use super::timing::INTERVAL;
+use crate::broker::Broker;
+use crate::state::tiering::State;
 
 /// How long a requested size applies unless the request is repeated.
 const LIMIT_TTL: Duration = Duration::from_secs(3);

@@ -11,8 +11,8 @@ use levada_engine::proto::{CatalogRefusal, ValueWrite};
 use levada_router::tier::{StoreError, TierError, TierStore, request};
 use tokio::time::sleep;
 
-use super::state::{INTERVAL, REQUEST_TIMEOUT};
-use crate::Broker;
+use super::timing::{INTERVAL, REQUEST_TIMEOUT};
+use crate::broker::Broker;
 
 /// The kind of the catalog value. Its name is the cluster's id, so a restored cluster writes its own marker.
 pub(super) const KIND: &str = "tiering-marker";

@@ -11,21 +11,19 @@ mod plan;
 mod reupload;
 mod schedule;
 mod scrub;
-mod state;
 mod status;
+mod timing;
 mod upload;
 
 use std::sync::Arc;
 
 use levada_router::{Duties, method};
 
-use crate::{Broker, broker};
-pub use scrub::scrub_tiered;
-pub(crate) use state::State;
-pub use status::TieringStatus;
+use crate::broker::Broker;
+use crate::state::State;
 
-/// The name under which [`run_tiering`] is supervised.
-pub const TIERING_TASK: &str = "tiering";
+pub use scrub::scrub_tiered;
+pub use status::{TIERING_TASK, TieringStatus};
 
 /// Runs until the node stops. Returns at once if tiered storage is not configured.
 pub async fn run_tiering(broker: Broker) {
@@ -40,7 +38,7 @@ pub async fn run_tiering(broker: Broker) {
 }
 
 /// Registers the handlers of peer requests.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
+pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     duties.answer(method::TIER_LIMIT, state, |_, state, request| async move {
         limit::handle(&state.tiering, request)
     });

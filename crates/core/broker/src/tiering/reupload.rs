@@ -17,7 +17,7 @@ use prost::Message as _;
 use tokio::sync::oneshot;
 
 use super::delete::delete;
-use crate::Broker;
+use crate::broker::Broker;
 
 /// Asks the partition's leader to repair an object.
 pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &TierError) -> Verdict {

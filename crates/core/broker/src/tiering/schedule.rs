@@ -6,7 +6,7 @@ use levada_types::LogId;
 use tokio::time::Instant;
 
 use super::plan::OBJECT_BYTES;
-use super::state::{INTERVAL, RETRY_PAUSE};
+use super::timing::{INTERVAL, RETRY_PAUSE};
 
 #[derive(Default)]
 pub(super) struct Schedule {

@@ -15,10 +15,11 @@ use levada_types::PartitionId;
 use prost::Message;
 use tokio::time::sleep;
 
-use super::state::RETRY_PAUSE;
+use super::timing::RETRY_PAUSE;
 use super::{marker, reupload};
-use crate::Broker;
-use crate::scrub::{Item, ScrubSchedule, Target, run};
+use crate::broker::Broker;
+use crate::scrub::{ScrubSchedule, Target, run};
+use crate::state::scrub::progress::Item;
 
 /// Without the marker, a missing object may only mean that the node has the wrong bucket.
 const STORE_UNVERIFIED: &str = "tiered storage is unavailable; run `levada tiering status`";

@@ -10,7 +10,10 @@ use levada_rpc::Class;
 use levada_types::{NodeId, boxed};
 use serde::{Deserialize, Serialize};
 
-use crate::Broker;
+use crate::broker::Broker;
+
+/// The name under which [`crate::run_tiering`] is supervised.
+pub const TIERING_TASK: &str = "tiering";
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a damaged object is reported after a read last failed on it.
@@ -66,7 +69,7 @@ impl Broker {
         let damage = tier
             .last_damage()
             .filter(|(at, _)| at.elapsed() < DAMAGE_REPORTED);
-        let failures = self.supervisor().failures().remove(super::TIERING_TASK);
+        let failures = self.supervisor().failures().remove(TIERING_TASK);
         let has_panicked = failures.is_some_and(|failures| failures.is_recent());
         let mut status = TieringStatus {
             url: options.map(|options| options.store.location().to_owned()),

@@ -22,8 +22,8 @@ use super::delete::delete;
 use super::limit::{self, LocalShard};
 use super::plan::{self, Block, OBJECT_BLOCKS_MAX, OBJECT_BYTES};
 use super::schedule::Schedule;
-use super::state::INTERVAL;
-use crate::Broker;
+use super::timing::INTERVAL;
+use crate::broker::Broker;
 
 /// Concurrent uploads of a node. Each holds an object in memory.
 const UPLOADS_MAX: usize = 3;

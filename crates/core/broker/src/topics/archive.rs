@@ -12,8 +12,8 @@ use levada_router::RouteError;
 use levada_types::{QueueId, Timestamp, boxed};
 use tokio::sync::watch;
 
-use super::Topic;
-use crate::Broker;
+use crate::broker::Broker;
+use crate::model::Topic;
 use crate::streams::{ShardEnds, ShardRead};
 
 /// Notifies of possible changes in the replays that this node has to carry out.

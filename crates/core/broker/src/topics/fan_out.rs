@@ -8,8 +8,10 @@ use levada_engine::{FAN_OUT_FORMAT, FanOut, Subscription as Row};
 use levada_router::RouteError;
 use levada_types::{PartitionId, QueueId, boxed};
 
-use super::{Audience, Outgoing, PublishError, Topic};
-use crate::Broker;
+use super::publish::{Outgoing, PublishError};
+use crate::broker::Broker;
+use crate::model::Topic;
+use crate::state::topics::subscribers::Audience;
 
 /// Fan-outs pause while a partition has this many items to ship, so that they leave room for direct publishes.
 const OUTBOX_ITEMS_MAX: usize = 16_384;

@@ -16,8 +16,8 @@ use levada_types::{PartitionId, SpanContext, boxed};
 use thiserror::Error;
 use tokio::time::Instant;
 
-use super::Topic;
-use crate::{Broker, Queue};
+use crate::broker::Broker;
+use crate::model::{Queue, Topic};
 
 /// Attempts at one publish, between which its part is configured with the topic's version.
 const ATTEMPTS_MAX: usize = 3;

@@ -1,0 +1,167 @@
+//! Gives background workers the catalog rows that have changed, so that the cost of a change does not depend on the
+//! size of the catalog.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use levada_engine::Catalog;
+use levada_engine::proto::{QueueRow, StreamRow};
+use levada_replica::{RowKey, RowWatch};
+use levada_types::{QueueId, boxed};
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::TryRecvError;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use crate::broker::Broker;
+
+/// Limits the work that a series of elections causes.
+const RESCAN_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// The keys in one batch.
+const BATCH_ROWS_MAX: usize = 4_096;
+
+/// What has changed since a feed's previous batch.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Changes {
+    /// Any row or owner may have changed: the feed is new or has overflowed, a snapshot was installed, or this node's
+    /// leaderships or the placement of partitions have changed.
+    All,
+    /// The rows that were created, updated or deleted.
+    Rows(BTreeSet<RowKey>),
+}
+
+impl Changes {
+    /// The changed streams that exist.
+    pub(crate) fn streams<'a>(&self, catalog: &'a Catalog) -> Vec<&'a StreamRow> {
+        match self {
+            Self::All => catalog.streams().collect(),
+            Self::Rows(keys) => keys
+                .iter()
+                .filter_map(|key| catalog.stream(key.id()?))
+                .collect(),
+        }
+    }
+}
+
+/// A subscription to all changes of the local catalog. Its first batch is [`Changes::All`].
+pub struct CatalogFeed {
+    receiver: Receiver<Option<RowKey>>,
+    pending: Changes,
+    rescanned_at: Option<Instant>,
+}
+
+impl CatalogFeed {
+    /// Takes the changes that the local catalog has applied, without waiting.
+    pub fn take(&mut self) -> Changes {
+        loop {
+            match self.receiver.try_recv() {
+                Ok(change) => self.add(change),
+                Err(TryRecvError::Lagged(_)) => self.add(None),
+                Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+            }
+        }
+        if self.pending == Changes::All {
+            self.rescanned_at = Some(Instant::now());
+        }
+        std::mem::replace(&mut self.pending, Changes::Rows(BTreeSet::new()))
+    }
+
+    /// Waits for changes. Returns [`Changes::All`] if the last such batch is older than `rescan_interval`. It can be cancelled.
+    #[boxed]
+    pub async fn next(&mut self, rescan_interval: Duration) -> Changes {
+        if let Some(rescanned_at) = self.rescanned_at {
+            let deadline = rescanned_at + rescan_interval;
+            if Instant::now() >= deadline {
+                self.add(None);
+            }
+            if matches!(&self.pending, Changes::Rows(keys) if keys.is_empty()) {
+                let change = timeout_at(deadline, self.receiver.recv()).await;
+                self.add(change.ok().and_then(Result::ok).flatten());
+            }
+            if self.pending == Changes::All {
+                sleep_until(rescanned_at + RESCAN_INTERVAL_MIN).await;
+            }
+        }
+        self.take()
+    }
+
+    fn add(&mut self, change: Option<RowKey>) {
+        match (&mut self.pending, change) {
+            (Changes::Rows(keys), Some(key)) if keys.len() < BATCH_ROWS_MAX => {
+                keys.insert(key);
+            }
+            (pending, _) => *pending = Changes::All,
+        }
+    }
+}
+
+impl Broker {
+    /// Subscribes to all changes of the local catalog.
+    pub fn catalog_feed(&self) -> CatalogFeed {
+        CatalogFeed {
+            receiver: self.router.catalog().row_changes().subscribe(),
+            pending: Changes::All,
+            rescanned_at: None,
+        }
+    }
+
+    /// Subscribes to the changes of one row. Other rows and changes of leadership do not wake the watch.
+    pub fn watch_row(&self, key: RowKey) -> RowWatch {
+        self.router.catalog().row_changes().watch(key)
+    }
+
+    /// The version of a value, queue, stream or table in the local catalog, or `None` if it does not exist.
+    pub fn row_version(&self, key: &RowKey) -> Option<u64> {
+        self.router.catalog().read(|catalog| match key {
+            RowKey::Value(kind, name) => catalog.value(kind, name).map(|value| value.version),
+            RowKey::Id(id) => (catalog.queue(QueueId(*id)).map(|row| row.version))
+                .or_else(|| catalog.stream(*id).map(|row| row.version))
+                .or_else(|| catalog.table(*id).map(|row| row.version)),
+        })
+    }
+
+    /// The IDs of the changed streams that exist, and that `is_selected` accepts. It runs while the catalog is locked.
+    pub fn changed_streams(
+        &self,
+        changes: &Changes,
+        is_selected: &dyn Fn(&StreamRow) -> bool,
+    ) -> Vec<u64> {
+        self.router.catalog().read(|catalog| {
+            let rows = changes.streams(catalog).into_iter();
+            rows.filter(|row| is_selected(row))
+                .map(|row| row.stream)
+                .collect()
+        })
+    }
+
+    /// The names of the changed values of a kind. [`Changes::All`] omits the deleted ones.
+    pub fn changed_values(&self, changes: &Changes, kind: &str) -> Vec<String> {
+        match changes {
+            Changes::All => self.router.catalog().read(|catalog| {
+                let rows = catalog.values(kind, "", None, usize::MAX).into_iter();
+                rows.map(|(name, _)| name.to_owned()).collect()
+            }),
+            Changes::Rows(keys) => keys
+                .iter()
+                .filter_map(|key| Some(key.name_of(kind)?.to_owned()))
+                .collect(),
+        }
+    }
+
+    /// The IDs of the changed queues that exist, and whose region `is_selected` accepts. It runs while the catalog is locked.
+    pub fn changed_queues(
+        &self,
+        changes: &Changes,
+        is_selected: &dyn Fn(&str) -> bool,
+    ) -> Vec<u64> {
+        self.router.catalog().read(|catalog| {
+            let id = |row: &QueueRow| is_selected(&row.region).then_some(row.queue);
+            match changes {
+                Changes::All => catalog.queues().filter_map(id).collect(),
+                Changes::Rows(keys) => keys
+                    .iter()
+                    .filter_map(|key| id(catalog.queue(QueueId(key.id()?))?))
+                    .collect(),
+            }
+        })
+    }
+}

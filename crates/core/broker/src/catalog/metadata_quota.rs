@@ -1,0 +1,178 @@
+//! Enforces the `metadata_bytes` quota (ADR 64). Every change that the broker makes to the catalog passes through here.
+
+use levada_engine::IAM_KIND_PREFIX;
+use levada_engine::proto::{catalog, catalog_outcome};
+use levada_router::{Change, RouteError};
+use levada_types::limits::METADATA_BYTES_DEFAULT;
+use levada_types::{AccountId, boxed};
+
+use crate::broker::Broker;
+use crate::state::metadata_quota::ledger::{Charge, Reserve};
+use crate::state::metadata_quota::{Admission, ConfiguredQuota, State};
+
+/// When all accounts together use this much, the built-in quota drops to [`REDUCED_BYTES`].
+const SHARED_BYTES_MAX: u64 = 2 * METADATA_BYTES_DEFAULT;
+const REDUCED_BYTES: u64 = 16 * 1024 * 1024;
+/// An update that adds at most this much may use the reserve. Disabling or stopping a resource can enlarge its row.
+const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;
+
+/// An account's metadata usage.
+#[derive(Clone, Copy, Debug)]
+pub struct MetadataStatus {
+    /// The estimated bytes on each node.
+    pub bytes: u64,
+    /// The changes that this node has rejected.
+    pub rejected: u64,
+}
+
+/// A change in flight.
+struct Reservation<'a> {
+    state: &'a State,
+    charge: Charge,
+    /// `None` while the result is unknown.
+    is_applied: Option<bool>,
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.state.ledger().settle(self.charge, self.is_applied);
+    }
+}
+
+impl Broker {
+    /// A handle whose catalog changes are admitted differently.
+    #[must_use]
+    pub fn with_admission(&self, admission: Admission) -> Self {
+        Self {
+            admission,
+            ..self.clone()
+        }
+    }
+
+    /// Sets the source of configured quotas, which must not own the broker. Only the first call has an effect.
+    pub fn set_metadata_quotas(&self, configured: ConfiguredQuota) {
+        let _ = self.state.metadata.configured.set(configured);
+    }
+
+    /// The quota of accounts for which the operator has set none.
+    pub fn built_in_metadata_quota(&self) -> u64 {
+        match self
+            .router
+            .catalog()
+            .read(|catalog| catalog.usage().within_default())
+        {
+            ..SHARED_BYTES_MAX => METADATA_BYTES_DEFAULT,
+            _ => REDUCED_BYTES,
+        }
+    }
+
+    /// The accounts that have metadata.
+    pub fn metadata_accounts(&self) -> Vec<AccountId> {
+        self.router
+            .catalog()
+            .read(|catalog| catalog.usage().accounts().collect())
+    }
+
+    /// An account's usage, according to the local catalog.
+    pub fn metadata_status(&self, account: AccountId) -> MetadataStatus {
+        MetadataStatus {
+            bytes: self.metadata_bytes(account),
+            rejected: self.state.metadata.ledger().rejected(account),
+        }
+    }
+
+    fn metadata_bytes(&self, account: AccountId) -> u64 {
+        self.router
+            .catalog()
+            .read(|catalog| catalog.usage().of(account))
+    }
+
+    /// Changes the catalog, unless that would exceed the account's quota.
+    #[boxed]
+    pub(crate) async fn change_catalog(
+        &self,
+        command: catalog::Kind,
+    ) -> Change<catalog_outcome::Kind> {
+        let mut reservation = match self.reserve_metadata(&command) {
+            Ok(reservation) => reservation,
+            Err(_) => {
+                // Another node may have just deleted resources.
+                self.catch_up_catalog().await?;
+                self.reserve_metadata(&command).map_err(|account| {
+                    self.state.metadata.ledger().count_rejection(account);
+                    RouteError::MetadataQuota(account)
+                })?
+            }
+        };
+        let result = self.router.change(command).await?;
+        if let Some(reservation) = &mut reservation {
+            reservation.is_applied = Some(result.is_ok());
+        }
+        Ok(result)
+    }
+
+    /// Like [`Self::change_catalog`], for a change without a result.
+    pub(crate) async fn update_catalog(&self, command: catalog::Kind) -> Change<()> {
+        Ok(self.change_catalog(command).await?.map(drop))
+    }
+
+    /// The error is the account whose quota the command would exceed.
+    fn reserve_metadata(
+        &self,
+        command: &catalog::Kind,
+    ) -> Result<Option<Reservation<'_>>, AccountId> {
+        let Some(charge) = self.charge_for(command) else {
+            return Ok(None);
+        };
+        let state = &self.state.metadata;
+        let configured = state
+            .configured
+            .get()
+            .and_then(|configured| configured(charge.account));
+        let quota = configured.unwrap_or_else(|| self.built_in_metadata_quota());
+        // Usage is read under the lock, so that a change cannot leave the ledger before it appears in the usage.
+        let mut ledger = state.ledger();
+        let charge = ledger
+            .admit(charge, self.metadata_bytes(charge.account), quota)
+            .ok_or(charge.account)?;
+        Ok(Some(Reservation {
+            state,
+            charge,
+            is_applied: None,
+        }))
+    }
+
+    /// `None` if the command is exempt.
+    fn charge_for(&self, command: &catalog::Kind) -> Option<Charge> {
+        let is_iam = match command {
+            _ if self.admission == Admission::Always => return None,
+            // This includes the row of a user whose access keys change.
+            catalog::Kind::SetValues(set)
+                if set.writes.iter().any(|write| write.is_cluster_value()) =>
+            {
+                return None;
+            }
+            catalog::Kind::SetValues(set) => set
+                .writes
+                .iter()
+                .all(|write| write.kind.starts_with(IAM_KIND_PREFIX)),
+            _ => false,
+        };
+        let growth = self
+            .router
+            .catalog()
+            .read(|catalog| catalog.growth(command));
+        let is_small_update = !growth.creates && growth.bytes <= SMALL_UPDATE_BYTES_MAX;
+        let reserve = match (is_iam, growth.creates) {
+            (true, true) => Some(Reserve::NewIdentities),
+            (true, false) => Some(Reserve::IdentityUpdates),
+            _ if self.admission == Admission::Reserve => Some(Reserve::Workers),
+            _ => is_small_update.then_some(Reserve::SmallUpdates),
+        };
+        Some(Charge {
+            account: growth.owner?,
+            bytes: growth.bytes,
+            reserve,
+        })
+    }
+}

@@ -1,0 +1,55 @@
+//! Collects the broker's background tasks and handlers of peer requests.
+
+use std::sync::Arc;
+
+use levada_engine::Arrival;
+use levada_replica::Group;
+use levada_router::{Duties, Router, Watcher};
+use levada_types::{PartitionId, QueueId};
+
+use crate::resources::dropped_records;
+use crate::state::State;
+use crate::{peers, queues, resources, scrub, streams, tables, tiering, traces};
+
+impl State {
+    /// What every node runs for queues, streams, tables and topics.
+    pub fn duties(self: &Arc<Self>) -> Duties {
+        let mut duties = Duties::default();
+        queues::add_duties(&mut duties, self);
+        streams::add_duties(&mut duties, self);
+        tables::add_duties(&mut duties, self);
+        tiering::add_duties(&mut duties, self);
+        scrub::add_duties(&mut duties, self);
+        peers::add_duties(&mut duties, self);
+        traces::add_duties(&mut duties, self);
+        resources::add_duties(&mut duties, self);
+        duties.watchers.push(self.clone());
+        duties
+    }
+}
+
+impl Watcher for State {
+    fn claimable(&self, router: &Router, queue: QueueId, partition: PartitionId) {
+        let catalog = router.catalog();
+        if !self.queues.note_ready(catalog, queue, partition)
+            && catalog.read(|rows| rows.topic(queue.0).is_some() || rows.next_queue_id() <= queue)
+        {
+            self.topics.fan_out_added.notify_one();
+        }
+    }
+
+    fn expired(&self, router: &Router, queue: QueueId, count: u64) {
+        dropped_records::count_expired(router, queue, count);
+    }
+
+    fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]) {
+        if let Some(history) = self.trace_history() {
+            history.arrived(partition, arrivals);
+        }
+    }
+
+    fn taken_over(&self, router: &Router, group: &Group) {
+        self.queues.take_over(router.catalog(), group);
+        self.topics.fan_out_added.notify_one();
+    }
+}

@@ -1,0 +1,5 @@
+//! Key-value tables that users cannot see, and the two that several services share.
+
+mod checkpoints;
+mod shared_store;
+pub(crate) mod table;

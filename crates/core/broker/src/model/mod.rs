@@ -1,0 +1,14 @@
+//! Queues, streams, tables and topics as immutable values, parsed from their catalog rows.
+
+mod queue;
+mod stream;
+mod table;
+mod topic;
+
+pub(crate) use queue::Parts;
+pub use queue::{Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage};
+pub use stream::{Stream, hash_of};
+pub(crate) use stream::{is_open, log_of};
+pub use table::Table;
+pub(crate) use table::{MARK, is_own};
+pub use topic::Topic;

@@ -1,0 +1,109 @@
+//! Homes: some things are kept in the memory of one node, such as who waits to run a function. It is the node that leads the
+//! partition which the thing's name gives, so every node finds it, and another takes over when it is lost.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_engine::partition_of_group;
+use levada_router::method::{self, NOT_A_MEMBER, NOT_LEADER, malformed, not_leader};
+use levada_router::{Duties, RouteError};
+use levada_rpc::{CallError, Class, RemoteError};
+use levada_types::{PartitionId, boxed};
+use tokio::time::Instant;
+
+use crate::broker::Broker;
+use crate::state::peer_handlers::{HomeAnswer, HomeKind, Homes};
+
+/// How long a home may be without a leader before its asker is told.
+const LEADERLESS_MAX: Duration = Duration::from_secs(10);
+/// Between two looks while the leader that is known says that it is none.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+impl Broker {
+    /// Answers from now on what is asked of homes of a kind that are here.
+    pub fn answer_at_home(&self, kind: HomeKind, answer: HomeAnswer) {
+        self.state.homes.set(kind, answer);
+    }
+
+    /// The partition whose leader is the home of that name.
+    pub fn home_of(&self, name: &str) -> PartitionId {
+        let partitions: Vec<u32> = self.router.open_partitions().iter().map(|p| p.0).collect();
+        partition_of_group(name, &partitions).unwrap_or(PartitionId::CATALOG)
+    }
+
+    /// Asks the home in a partition, which may take its time. What was asked may have been done although it fails, but not twice.
+    ///
+    /// # Errors
+    /// There is no leader, or it was lost before it answered.
+    #[boxed]
+    pub async fn ask_home(
+        &self,
+        kind: HomeKind,
+        partition: PartitionId,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, RouteError> {
+        let question: Bytes = [&[kind as u8], &body[..]].concat().into();
+        let route = self
+            .router
+            .route(partition)
+            .ok_or(RouteError::Unavailable)?;
+        let deadline = Instant::now() + LEADERLESS_MAX;
+        while Instant::now() < deadline {
+            let leader = route.leader();
+            if leader == Some(self.router.node()) {
+                let answer = self.state.homes.answer(kind as u8);
+                let answer = answer.ok_or(RouteError::Unavailable)?;
+                return Ok(answer(body).await);
+            }
+            let peer = leader.and_then(|node| self.router.members().peer(node));
+            if let Some(peer) = peer {
+                let called = peer.call(
+                    Class::Bulk,
+                    method::HOME,
+                    partition.0,
+                    question.clone(),
+                    timeout,
+                );
+                match called.await {
+                    Ok(answer) => return Ok(answer),
+                    // It has surely not begun.
+                    Err(CallError::Unreachable { sent: false }) => {}
+                    Err(CallError::Remote(refusal))
+                        if [NOT_LEADER, NOT_A_MEMBER].contains(&refusal.code) => {}
+                    Err(CallError::Overloaded) => return Err(RouteError::Overloaded),
+                    Err(_) => return Err(RouteError::Unavailable),
+                }
+            }
+            let pause = if leader.is_some() {
+                RETRY_PAUSE
+            } else {
+                LEADERLESS_MAX
+            };
+            let until = deadline.min(Instant::now() + pause);
+            // The result does not matter: the leader is looked up again.
+            let _ = tokio::time::timeout_at(until, route.leader_changed(leader)).await;
+        }
+        Err(RouteError::Unavailable)
+    }
+}
+
+/// Registers the answer to other nodes.
+pub(super) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
+    duties.answer(method::HOME, homes, |router, homes, question| async move {
+        let mut body = question.body;
+        if body.is_empty() {
+            return Err(malformed(
+                "a request forwarded from another node has an empty body",
+            ));
+        }
+        let kind = body.split_to(1)[0];
+        // A node that is starting leads nothing that anybody could have a home in yet.
+        let answer = homes.answer(kind).ok_or_else(not_leader)?;
+        router
+            .led_by_watch(question.partition)
+            .ok_or_else(not_leader)?;
+        Ok::<_, RemoteError>(answer(body).await)
+    });
+}

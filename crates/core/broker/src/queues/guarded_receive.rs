@@ -1,0 +1,80 @@
+//! Received messages on their way to a consumer. They count as received only when they are handed over (ADR 84).
+
+use levada_engine::proto::{ReceiveOutcome, Record, Resolution};
+use levada_router::ClaimGuard;
+use levada_types::{PartitionId, QueueId, Receipt, Timestamp};
+
+use crate::model::{Received, ReceivedMessage};
+
+/// The result of a receive. Dropping it releases the messages.
+#[derive(Default)]
+#[must_use = "dropping it releases the messages"]
+pub struct GuardedReceive {
+    /// The messages.
+    pub received: Received,
+    /// Their claims.
+    pub claims: ClaimGuard,
+}
+
+impl GuardedReceive {
+    /// Converts one part's outcome. Unreadable messages are left out, and stay hidden so that they do not block others.
+    pub(super) fn new(
+        partition: PartitionId,
+        (part, mut claims): (ReceiveOutcome, ClaimGuard),
+    ) -> Self {
+        let mut has_gap = false;
+        let messages = part.claimed.into_iter().filter_map(|claimed| {
+            let is_of_stream = claimed.log != 0;
+            let record = match claimed.record {
+                // The caller reads it.
+                None if is_of_stream => Record::default(),
+                None => {
+                    has_gap = true;
+                    claims.resolve(0, claimed.position, Resolution::Uncount);
+                    return None;
+                }
+                // It could overtake an unreadable message of its group.
+                Some(record) if has_gap && !record.group.is_empty() => {
+                    claims.resolve(0, claimed.position, Resolution::Release);
+                    return None;
+                }
+                Some(record) => record,
+            };
+            let (queue, generation) = if is_of_stream {
+                (claimed.log, claimed.generation)
+            } else {
+                (part.queue, claimed.receive_count)
+            };
+            Some(ReceivedMessage {
+                receipt: Receipt {
+                    partition,
+                    queue: QueueId(queue),
+                    position: claimed.position,
+                    generation,
+                },
+                receive_count: claimed.receive_count.saturating_add(record.received_before),
+                // Of a dead letter: when it was first received from its source queue.
+                first_received_at: Timestamp::from_millis(match record.first_received_at {
+                    0 => claimed.first_received_at,
+                    before => before,
+                }),
+                record,
+            })
+        });
+        let received = Received {
+            messages: messages.collect(),
+            over_limit: part.over_limit,
+        };
+        Self { received, claims }
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.received.messages.is_empty()
+    }
+
+    /// Counts the messages as received, and returns them.
+    pub async fn hand_over(self) -> Received {
+        self.claims.hand_over().await;
+        self.received
+    }
+}

@@ -1,0 +1,297 @@
+//! Finds, creates, changes and deletes queues, and starts move tasks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use levada_engine::EncodedCommand;
+use levada_engine::proto::{
+    self, CatalogRefusal, CreateQueue, DeleteQueue, MoveTaskRow, NotePurge, QueueRow,
+    SetQueueAttributes, StartMoveTask, TagQueue, UntagQueue, UpdateMoveTask, catalog,
+    catalog_outcome, command, outcome,
+};
+use levada_router::{Change, RouteError, unexpected};
+use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region, boxed};
+
+use super::messages::{Current, Source};
+use crate::broker::Broker;
+use crate::model::{Queue, QueueCounts};
+
+impl Broker {
+    /// The queue of that name; asks the catalog's leader before it says that there is none.
+    #[boxed]
+    pub async fn find_queue(
+        &self,
+        account: AccountId,
+        region: &Region,
+        name: &QueueName,
+    ) -> Result<Option<Arc<Queue>>, RouteError> {
+        let key = (account, region.clone(), name.clone());
+        self.router.find_in_catalog(|| self.known_queue(&key)).await
+    }
+
+    /// The queue of that name in this node's copy of the catalog.
+    pub fn known_queue(&self, key: &(AccountId, Region, QueueName)) -> Option<Arc<Queue>> {
+        let (account, region, name) = key;
+        let read = |catalog: &levada_engine::Catalog| {
+            let row = catalog.queue_by_name(&account.to_string(), region.as_str(), name.as_str());
+            row.and_then(Queue::from_row)
+        };
+        let catalog = self.router.catalog();
+        self.state.queues.by_name.get(catalog, key, read)
+    }
+
+    /// The queue of that number in this node's copy of the catalog.
+    pub fn queue(&self, id: QueueId) -> Option<Arc<Queue>> {
+        self.state.queues.numbered(self.router.catalog(), id)
+    }
+
+    /// Whether an account has so many queues or more, in this node's copy of the catalog.
+    pub fn has_queues(&self, account: AccountId, count: usize) -> bool {
+        let (catalog, account) = (self.router.catalog(), account.to_string());
+        catalog.read(|catalog| catalog.has_queues(&account, count))
+    }
+
+    /// Queues of an account and region whose names begin with `prefix` and follow `after`, by name.
+    pub fn queues(
+        &self,
+        account: AccountId,
+        region: &Region,
+        prefix: &str,
+        after: Option<&str>,
+        max: usize,
+    ) -> Vec<Arc<Queue>> {
+        let rows = self.router.catalog().read(|catalog| -> Vec<QueueRow> {
+            let found =
+                catalog.queues_by_prefix(&account.to_string(), region.as_str(), prefix, after, max);
+            found.into_iter().cloned().collect()
+        });
+        to_queues(&rows)
+    }
+
+    /// Queues whose redrive policy names `target`, that follow `after`, by name.
+    pub fn dead_letter_sources(
+        &self,
+        target: QueueId,
+        after: Option<&str>,
+        max: usize,
+    ) -> Vec<Arc<Queue>> {
+        let mut rows: Vec<QueueRow> = self.router.catalog().read(|catalog| {
+            let found = catalog.dead_letter_sources(target);
+            found.into_iter().cloned().collect()
+        });
+        rows.sort_by(|a, b| a.name.cmp(&b.name));
+        rows.retain(|row| after.is_none_or(|after| row.name.as_str() > after));
+        rows.truncate(max);
+        to_queues(&rows)
+    }
+
+    /// Creates the queue and configures its parts; `partitions` of the command is filled in here.
+    #[boxed]
+    pub async fn create_queue(&self, mut command: CreateQueue) -> Change<Arc<Queue>> {
+        let single = command.name.ends_with(".fifo") && !self.should_spread(&command);
+        command.partitions = self.router.place_queue(&command.name, single);
+        let row = match self
+            .change_catalog(catalog::Kind::CreateQueue(command))
+            .await?
+        {
+            Ok(catalog_outcome::Kind::Queue(row)) => row,
+            other => return unexpected(other),
+        };
+        self.configure_queue(&row).await
+    }
+
+    /// Sets attributes (an empty value removes one) and configures the queue's parts anew.
+    #[boxed]
+    pub async fn set_queue_attributes(
+        &self,
+        queue: &Queue,
+        attributes: BTreeMap<String, String>,
+        if_version: Option<u64>,
+    ) -> Change<Arc<Queue>> {
+        let change = SetQueueAttributes {
+            queue: queue.id.0,
+            attributes,
+            if_version: if_version.unwrap_or(0),
+        };
+        let row = match self
+            .change_catalog(catalog::Kind::SetQueueAttributes(change))
+            .await?
+        {
+            Ok(catalog_outcome::Kind::Queue(row)) => row,
+            other => return unexpected(other),
+        };
+        self.configure_queue(&row).await
+    }
+
+    /// Deletes the queue; its partitions' leaders drop what it held when they see that in the catalog.
+    #[boxed]
+    pub async fn delete_queue(&self, queue: &Queue) -> Change<()> {
+        self.update_catalog(catalog::Kind::DeleteQueue(DeleteQueue {
+            queue: queue.id.0,
+        }))
+        .await
+    }
+
+    /// Sets tags.
+    #[boxed]
+    pub async fn tag_queue(&self, queue: &Queue, tags: BTreeMap<String, String>) -> Change<()> {
+        self.update_catalog(catalog::Kind::TagQueue(TagQueue {
+            queue: queue.id.0,
+            tags,
+        }))
+        .await
+    }
+
+    /// Removes tags.
+    #[boxed]
+    pub async fn untag_queue(&self, queue: &Queue, keys: Vec<String>) -> Change<()> {
+        self.update_catalog(catalog::Kind::UntagQueue(UntagQueue {
+            queue: queue.id.0,
+            keys,
+        }))
+        .await
+    }
+
+    /// Deletes all messages; refused within 60 s of the last purge.
+    #[boxed]
+    pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
+        // The queue may have gained parts since the caller found it.
+        let row = match self
+            .change_catalog(catalog::Kind::NotePurge(NotePurge { queue: queue.id.0 }))
+            .await?
+        {
+            Ok(catalog_outcome::Kind::Queue(row)) => row,
+            other => return unexpected(other),
+        };
+        let partitions: Vec<_> = row.partitions.into_iter().map(PartitionId).collect();
+        self.purge_parts(queue, &partitions).await.map(Ok)
+    }
+
+    /// Deletes all messages in some parts of a queue, regardless of earlier purges.
+    #[boxed]
+    pub async fn purge_parts(
+        &self,
+        queue: &Arc<Queue>,
+        partitions: &[PartitionId],
+    ) -> Result<(), RouteError> {
+        let purges = partitions.iter().map(|partition| {
+            let purge = proto::Purge { queue: queue.id.0 };
+            self.on_queue(queue.as_ref(), *partition, command::Kind::Purge(purge))
+        });
+        futures::future::try_join_all(purges).await.map(drop)
+    }
+
+    /// Counts over all parts, as their leaders know them.
+    #[boxed]
+    pub async fn counts(&self, queue: &Arc<Queue>) -> Result<QueueCounts, RouteError> {
+        let current = Current(self, queue).parts();
+        let parts = current
+            .partitions
+            .iter()
+            .map(|partition| self.counts_of(queue.id, *partition));
+        let mut sum = QueueCounts::default();
+        for part in futures::future::try_join_all(parts).await? {
+            sum.ready += part.ready;
+            sum.in_flight += part.in_flight;
+            sum.delayed += part.delayed;
+        }
+        Ok(sum)
+    }
+
+    /// Starts a move task; `to_move` is filled in here.
+    #[boxed]
+    pub async fn start_move_task(&self, mut command: StartMoveTask) -> Change<MoveTaskRow> {
+        if let Some(source) = self.queue(QueueId(command.source)) {
+            command.to_move = self.counts(&source).await?.ready;
+        }
+        self.task_change(catalog::Kind::StartMoveTask(command))
+            .await
+    }
+
+    /// Cancels a move task.
+    #[boxed]
+    pub async fn cancel_move_task(&self, task: u64) -> Change<MoveTaskRow> {
+        let update = UpdateMoveTask {
+            task,
+            cancel: true,
+            ..UpdateMoveTask::default()
+        };
+        self.task_change(catalog::Kind::UpdateMoveTask(update))
+            .await
+    }
+
+    /// The newest move tasks of a source queue, newest first.
+    pub fn move_tasks(&self, source: QueueId, max: usize) -> Vec<MoveTaskRow> {
+        self.router.catalog().read(|catalog| {
+            let found = catalog.move_tasks(source).into_iter().take(max);
+            found.cloned().collect()
+        })
+    }
+
+    /// A move task by its number.
+    pub fn move_task(&self, task: u64) -> Option<MoveTaskRow> {
+        self.router
+            .catalog()
+            .read(|catalog| catalog.move_task(task).cloned())
+    }
+
+    async fn configure_queue(&self, row: &QueueRow) -> Change<Arc<Queue>> {
+        let Some(queue) = Queue::from_row(row).map(Arc::new) else {
+            return Ok(Err(CatalogRefusal::Unspecified));
+        };
+        // A part whose leader cannot be reached now is configured later: by its leader when that sees the catalog, or
+        // by the first request that finds it out of date.
+        let parts = queue
+            .partitions
+            .iter()
+            .map(|partition| self.router.configure(queue.id, *partition));
+        futures::future::join_all(parts).await;
+        Ok(Ok(queue))
+    }
+
+    /// Has a partition apply a command on a queue, or on another source of messages; configures that there first if
+    /// needed.
+    pub(crate) async fn on_queue(
+        &self,
+        queue: &dyn Source,
+        partition: PartitionId,
+        kind: command::Kind,
+    ) -> Result<outcome::Kind, RouteError> {
+        let command = EncodedCommand::from(kind);
+        for _ in 0..3 {
+            let (answer, _) = self.router.write(partition, command.clone()).await?;
+            match answer.kind {
+                Some(outcome::Kind::Misconfigured(_)) => queue.bring_up(self, partition).await?,
+                Some(kind) => return Ok(kind),
+                None => break,
+            }
+        }
+        Err(RouteError::Unavailable)
+    }
+
+    /// Configures the queue in a partition that did not know it, or only an older version of it.
+    pub(crate) async fn bring_queue_up(
+        &self,
+        queue: QueueId,
+        partition: PartitionId,
+    ) -> Result<(), RouteError> {
+        if self.queue(queue).is_none() {
+            self.router.catch_up_catalog().await?;
+        }
+        self.router.configure(queue, partition).await
+    }
+
+    async fn task_change(&self, kind: catalog::Kind) -> Change<MoveTaskRow> {
+        match self.change_catalog(kind).await? {
+            Ok(catalog_outcome::Kind::MoveTask(row)) => Ok(Ok(row)),
+            other => unexpected(other),
+        }
+    }
+}
+
+fn to_queues(rows: &[QueueRow]) -> Vec<Arc<Queue>> {
+    rows.iter()
+        .filter_map(Queue::from_row)
+        .map(Arc::new)
+        .collect()
+}

@@ -1,0 +1,152 @@
+//! Parts of delivery queues with messages to push. The node that leads a part pushes them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use levada_engine::proto::{Move, MoveOut, command, outcome};
+use levada_router::RouteError;
+use levada_types::{PartitionId, QueueId, Receipt, Timestamp, boxed};
+
+use super::messages::Source;
+use crate::broker::Broker;
+use crate::model::{Parts, Queue, ReceiveOptions, Received};
+use crate::state::queues::delivery_failures::DeliveryFailure;
+
+/// One part of a queue as a source of its own.
+struct Part<'a> {
+    queue: &'a Queue,
+    partition: PartitionId,
+}
+
+impl Source for Part<'_> {
+    fn parts(&self) -> Parts {
+        Parts {
+            partitions: vec![self.partition],
+            ..self.queue.parts()
+        }
+    }
+
+    fn bring_up<'a>(
+        &'a self,
+        broker: &'a Broker,
+        partition: PartitionId,
+    ) -> BoxFuture<'a, Result<(), RouteError>> {
+        self.queue.bring_up(broker, partition)
+    }
+}
+
+impl Broker {
+    /// Waits until messages are claimable in parts of delivery queues that this node leads, and takes these parts off
+    /// the list: the caller must claim from each until nothing is left. For one caller only.
+    #[boxed]
+    pub async fn next_deliveries(&self) -> Vec<(Arc<Queue>, PartitionId)> {
+        let ready_parts = &self.state.queues.ready;
+        loop {
+            let ready = std::mem::take(&mut *ready_parts.lock());
+            let is_unknown = |(queue, _): &(QueueId, PartitionId)| self.queue(*queue).is_none();
+            if ready.iter().any(is_unknown) && self.router.catch_up_catalog().await.is_err() {
+                // The catalog has no leader now: the parts go back on the list.
+                ready_parts.lock().extend(ready);
+                continue;
+            }
+            let parts: Vec<_> = ready
+                .into_iter()
+                .filter(|(_, partition)| self.leads_part(*partition))
+                .filter_map(|(queue, partition)| Some((self.queue(queue)?, partition)))
+                .filter(|(queue, _)| queue.subscription.is_some())
+                .collect();
+            if !parts.is_empty() {
+                return parts;
+            }
+            ready_parts.notify.notified().await;
+        }
+    }
+
+    /// Whether this node leads a partition.
+    pub fn leads_part(&self, partition: PartitionId) -> bool {
+        self.router.led_by_watch(partition).is_some()
+    }
+
+    /// Whether a partition has a live majority with free space.
+    pub fn accepts_messages(&self, partition: PartitionId) -> bool {
+        self.router.accepts_messages(partition)
+    }
+
+    /// Resolves when this node leads a partition.
+    #[boxed]
+    pub async fn until_leading(&self, partition: PartitionId) {
+        let mut led = self.router.led_changes();
+        while !self.leads_part(partition) && led.changed().await.is_ok() {}
+    }
+
+    /// Whether a message of a queue can be claimed now in a part that this node leads.
+    pub fn has_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
+        self.router.led_by_watch(partition).is_some_and(|group| {
+            group.read(|p| p.queue(queue).is_some_and(|view| view.claimable_now()))
+        })
+    }
+
+    /// As [`Self::receive`], from one part of a queue.
+    #[boxed]
+    pub async fn receive_from_part(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        options: ReceiveOptions,
+    ) -> Result<Received, RouteError> {
+        let guarded = self
+            .receive_from(&Part { queue, partition }, options)
+            .await?;
+        Ok(guarded.hand_over().await)
+    }
+
+    /// Ends a claim and moves its message to another queue, under a new id. Returns false if the message was claimed
+    /// again or deleted meanwhile: nothing is moved then.
+    #[boxed]
+    pub async fn move_claimed(
+        &self,
+        queue: &Arc<Queue>,
+        receipt: Receipt,
+        group: &str,
+        to: &Queue,
+        message_id: [u8; 16],
+    ) -> Result<bool, RouteError> {
+        let Some(to_partition) = to.partition_for(group, receipt.position) else {
+            return Ok(false);
+        };
+        let moved = Move {
+            position: receipt.position,
+            to_queue: to.id.0,
+            to_partition: to_partition.0,
+            new_message_id: Bytes::copy_from_slice(&message_id),
+            generation: receipt.generation,
+        };
+        let kind = command::Kind::MoveOut(MoveOut {
+            queue: queue.id.0,
+            moves: vec![moved],
+        });
+        match self
+            .on_queue(queue.as_ref(), receipt.partition, kind)
+            .await?
+        {
+            outcome::Kind::MoveOut(out) => Ok(out.moved == 1),
+            _ => Err(RouteError::Unavailable),
+        }
+    }
+
+    /// Records that a message could not be delivered, from a part of a delivery queue that this node leads.
+    pub fn note_delivery_failure(
+        &self,
+        queue: QueueId,
+        partition: PartitionId,
+        failure: DeliveryFailure,
+    ) {
+        self.state.queues.failures.note((queue, partition), failure);
+    }
+
+    /// Records that a message was delivered.
+    pub fn note_delivered(&self, queue: QueueId, partition: PartitionId, at: Timestamp) {
+        self.state.queues.failures.delivered((queue, partition), at);
+    }
+}

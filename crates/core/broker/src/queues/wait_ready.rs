@@ -1,0 +1,69 @@
+//! Waits for messages without claiming them, for who must first find somebody to work on them.
+
+use std::sync::Arc;
+
+use levada_router::RouteError;
+use levada_types::{PartitionId, QueueId, boxed};
+use tokio::time::{Duration, Instant};
+
+use super::messages::{Current, Source as _};
+use crate::broker::Broker;
+use crate::model::Queue;
+
+impl Broker {
+    /// The bytes that these parts of a queue store, if local replicas have all their messages in memory.
+    pub fn resident_bytes(&self, queue: QueueId, parts: &[PartitionId]) -> Option<usize> {
+        let of_part = |partition: &PartitionId| {
+            let route = self.router.route(*partition)?;
+            route.serving_group()?.read(|state| {
+                state.queue_footprint(queue).map_or(Some(0), |log| {
+                    (log.block_count() == 0).then_some(log.tail_bytes() as usize)
+                })
+            })
+        };
+        parts.iter().map(of_part).sum()
+    }
+
+    /// Waits until messages of a queue can be claimed, or for so long. With `was_empty` the caller has just found none: a part of which
+    /// there is no copy here counts only when its leader tells of a message.
+    ///
+    /// # Errors
+    /// Too many parts of queues are watched at other nodes.
+    #[boxed]
+    pub async fn await_claimable(
+        &self,
+        queue: &Arc<Queue>,
+        was_empty: bool,
+        wait: Duration,
+    ) -> Result<(), RouteError> {
+        let deadline = Instant::now() + wait;
+        let parked = self.router.waiters().park(queue.id);
+        loop {
+            let parts = Current(self, queue).parts();
+            self.watch_remote_parts(&parts)?;
+            // Enabled before the look, so that a wake in between is not missed.
+            let mut notified = std::pin::pin!(parked.notify.notified());
+            notified.as_mut().enable();
+            let is_here = |partition| {
+                let has_copy = self
+                    .router
+                    .route(partition)
+                    .is_some_and(|r| r.serving_group().is_some());
+                (has_copy || !was_empty) && self.may_hold(queue.id, partition)
+            };
+            if parts.partitions.iter().copied().any(is_here) {
+                return Ok(());
+            }
+            // A wake from afar is all that is known of a part without a copy.
+            let is_remote = |partition| {
+                self.router
+                    .route(partition)
+                    .is_none_or(|r| r.serving_group().is_none())
+            };
+            let heard = tokio::time::timeout_at(deadline, notified).await.is_ok();
+            if !heard || parts.partitions.iter().copied().any(is_remote) {
+                return Ok(());
+            }
+        }
+    }
+}

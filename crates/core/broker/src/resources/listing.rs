@@ -1,0 +1,63 @@
+//! All queues and all streams of the cluster, whoever they belong to: for what counts them.
+
+use std::sync::Arc;
+
+use levada_engine::proto::{StreamRow, TableRow};
+use levada_types::{AccountId, QueueId};
+
+use crate::broker::Broker;
+use crate::model::{Queue, Stream, Table, Topic, is_own};
+
+impl Broker {
+    /// Every queue that users see or that the broker has for itself, but for those of subscriptions.
+    pub fn every_queue(&self) -> Vec<Arc<Queue>> {
+        let catalog = self.router.catalog();
+        let numbers: Vec<QueueId> = catalog.read(|catalog| {
+            let queues = catalog.queues().filter(|row| row.subscription == 0);
+            queues.map(|row| QueueId(row.queue)).collect()
+        });
+        numbers
+            .into_iter()
+            .filter_map(|number| self.queue(number))
+            .collect()
+    }
+
+    /// An account's topics in all regions.
+    pub fn topics_of_account(&self, account: AccountId) -> Vec<Arc<Topic>> {
+        let account = account.to_string();
+        let ids: Vec<u64> = self.router.catalog().read(|catalog| {
+            let rows = catalog.topics().filter(|row| row.account == account);
+            rows.map(|row| row.topic).collect()
+        });
+        ids.into_iter().filter_map(|id| self.topic(id)).collect()
+    }
+
+    /// The users' tables that `is_selected` accepts. It runs while the catalog is locked, and must be quick.
+    pub fn tables_where(&self, is_selected: &dyn Fn(&TableRow) -> bool) -> Vec<Table> {
+        let rows: Vec<TableRow> = self.router.catalog().read(|catalog| {
+            let rows = catalog.tables().filter(|row| !is_own(&row.name));
+            rows.filter(|row| is_selected(row)).cloned().collect()
+        });
+        rows.into_iter().filter_map(Table::from_row).collect()
+    }
+
+    /// The streams that `is_selected` accepts. It runs while the catalog is locked, and must be quick. The rows are copied
+    /// one at a time.
+    pub fn streams_where(
+        &self,
+        is_selected: &dyn Fn(&StreamRow) -> bool,
+    ) -> impl Iterator<Item = Stream> + use<> {
+        let router = self.router.clone();
+        let ids: Vec<u64> = router.catalog().read(|catalog| {
+            let rows = catalog.streams().filter(|row| is_selected(row));
+            rows.map(|row| row.stream).collect()
+        });
+        ids.into_iter().filter_map(move |id| {
+            Stream::from_row(
+                router
+                    .catalog()
+                    .read(|catalog| catalog.stream(id).cloned())?,
+            )
+        })
+    }
+}

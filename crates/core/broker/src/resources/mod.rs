@@ -1,0 +1,25 @@
+//! Operations that apply to several kinds of resource: queues, streams, tables and topics.
+
+pub(crate) mod dropped_records;
+mod listing;
+mod policies;
+mod scale_out;
+mod usage;
+
+use std::sync::Arc;
+
+use levada_router::Duties;
+
+use crate::broker::Broker;
+use crate::state::State;
+
+pub use policies::PolicyEdit;
+
+/// Registers the handler of usage requests, and runs the scale-out task for each local replica.
+pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
+    usage::add_duties(duties, &state.usage);
+    let state = state.clone();
+    duties.beside_copies.push(Box::new(move |router, group| {
+        Box::pin(scale_out::run(Broker::new(router, state.clone()), group))
+    }));
+}

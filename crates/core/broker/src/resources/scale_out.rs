@@ -1,0 +1,88 @@
+//! Spreads busy standard queues and topics over more partitions, until every node leads one of their parts (ADR 76).
+//!
+//! Each partition's leader measures its own parts, so a resource that was never busy costs nothing more.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use levada_engine::GROWTH_FORMAT;
+use levada_engine::proto::{AddParts, catalog};
+use levada_replica::Group;
+use levada_types::QueueId;
+
+use crate::broker::Broker;
+
+const WINDOW: Duration = Duration::from_secs(5);
+/// A part is busy if it stores this many messages in one window.
+const BUSY_MESSAGES: u64 = 500;
+/// No message takes less space in the log. A partition that is too quiet to have a busy part is not inspected.
+const MESSAGE_BYTES_MIN: u64 = 16;
+/// Leaders move, so a node can come to lead several parts. This limits the parts that are added for the other nodes.
+const PARTS_PER_NODE_MAX: usize = 2;
+/// A receive from an empty queue queries every part.
+const PARTS_MAX: usize = 64;
+
+/// Runs as long as the node has its replica of the partition.
+pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
+    let mut before = BTreeMap::new();
+    loop {
+        let applied = group.applied_bytes();
+        tokio::time::sleep(WINDOW).await;
+        let is_active = group.applied_bytes() - applied >= BUSY_MESSAGES * MESSAGE_BYTES_MIN;
+        if !is_active
+            || !group.is_leader()
+            || broker.router.members().count() < 2
+            || broker.format() < GROWTH_FORMAT
+        {
+            before.clear();
+            continue;
+        }
+        let now: BTreeMap<QueueId, u64> = group.read(|partition| partition.appended().collect());
+        for (id, appended) in &now {
+            if before
+                .get(id)
+                .is_some_and(|before| appended.saturating_sub(*before) >= BUSY_MESSAGES)
+            {
+                grow(&broker, *id).await;
+            }
+        }
+        before = now;
+    }
+}
+
+/// A failed attempt is repeated after the next busy window.
+async fn grow(broker: &Broker, id: QueueId) {
+    let router = &broker.router;
+    let Some(parts) = router
+        .catalog()
+        .read(|catalog| catalog.growable_parts(id).map(<[u32]>::to_vec))
+    else {
+        return;
+    };
+    let mut partitions = router.missing_parts(&parts);
+    let max = PARTS_MAX.min(router.members().count() * PARTS_PER_NODE_MAX);
+    partitions.truncate(max.saturating_sub(parts.len()));
+    if partitions.is_empty() {
+        return;
+    }
+    let total = parts.len() + partitions.len();
+    let command = AddParts {
+        id: id.0,
+        partitions,
+        if_parts: parts.len() as u32,
+    };
+    match broker
+        .update_catalog(catalog::Kind::AddParts(command))
+        .await
+    {
+        Ok(Ok(())) => {
+            tracing::info!(%id, partitions = total, "added partitions to a busy queue or topic")
+        }
+        // Another part's leader was faster, or the resource was deleted.
+        Ok(Err(_)) => {}
+        Err(error) => {
+            tracing::warn!(%id, %error, "failed to add partitions to a busy queue or topic")
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The settings of the scrubbers.
+
+use std::time::Duration;
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// When one scrubber runs, and how fast.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScrubSchedule {
+    /// The time between the starts of two passes. Zero starts passes only on request.
+    pub interval: Duration,
+    /// The limit of its read rate.
+    pub mib_per_sec: u32,
+}
+
+impl ScrubSchedule {
+    /// The default for a node's disk, which covers 4.6 TiB in an interval.
+    pub const DISK: Self = Self {
+        interval: DAY.saturating_mul(7),
+        mib_per_sec: 8,
+    };
+    /// The default for the cluster's tiered objects, which covers 9.9 TiB in an interval.
+    pub const TIERED: Self = Self {
+        interval: DAY.saturating_mul(30),
+        mib_per_sec: 4,
+    };
+
+    pub(super) fn bytes_per_sec(self) -> u64 {
+        u64::from(self.mib_per_sec) << 20
+    }
+}
+
+/// The settings of a node's scrubbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScrubOptions {
+    /// For blocks, linked files and checkpoints.
+    pub disk: ScrubSchedule,
+    /// For tiered objects; `None` never verifies them.
+    pub tiered: Option<ScrubSchedule>,
+}
+
+impl Default for ScrubOptions {
+    fn default() -> Self {
+        Self {
+            disk: ScrubSchedule::DISK,
+            tiered: Some(ScrubSchedule::TIERED),
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Decides whether a change fits an account's metadata quota or one of its reserves. It performs no I/O.
+
+use std::collections::BTreeMap;
+
+use levada_types::AccountId;
+
+/// The bytes that a node admits from each reserve of an account. They are counted from the point at which the account is
+/// full, so that an account that is far above its quota has reserves too.
+const RESERVE_BYTES: u64 = 4 * 1024 * 1024;
+/// Accounts whose rejections are counted.
+const COUNTERS_MAX: usize = 50_000;
+
+/// The reserves are separate, so that exhausting one cannot block the changes of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Reserve {
+    SmallUpdates,
+    Workers,
+    NewIdentities,
+    IdentityUpdates,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Charge {
+    pub(crate) account: AccountId,
+    /// Negative if the change frees memory.
+    pub(crate) bytes: i64,
+    /// The reserve that the change may use; after its admission, the one that it uses or refills.
+    pub(crate) reserve: Option<Reserve>,
+}
+
+impl Charge {
+    fn added_bytes(self) -> u64 {
+        self.bytes.max(0).unsigned_abs()
+    }
+}
+
+#[derive(Default, PartialEq)]
+struct Balance {
+    in_flight: u64,
+    used_reserves: BTreeMap<Reserve, u64>,
+}
+
+#[derive(Default)]
+pub(crate) struct Ledger {
+    balances: BTreeMap<AccountId, Balance>,
+    rejections: BTreeMap<AccountId, u64>,
+}
+
+impl Ledger {
+    /// Returns the charge to [settle](Self::settle), or `None` if the change is rejected.
+    pub(crate) fn admit(&mut self, mut charge: Charge, usage: u64, quota: u64) -> Option<Charge> {
+        let added = charge.added_bytes();
+        self.update(charge.account, |balance| {
+            if usage + balance.in_flight + added <= quota {
+                balance.used_reserves.clear();
+                charge.reserve = None;
+            } else if added > 0 {
+                let used = balance.used_reserves.entry(charge.reserve?).or_default();
+                *used = Some(*used + added).filter(|used| *used <= RESERVE_BYTES)?;
+            }
+            balance.in_flight += added;
+            Some(charge)
+        })
+    }
+
+    /// Ends a change. If its result is unknown, nothing is refunded.
+    pub(crate) fn settle(&mut self, charge: Charge, is_applied: Option<bool>) {
+        let is_refunded = is_applied == Some(charge.bytes < 0);
+        self.update(charge.account, |balance| {
+            balance.in_flight -= charge.added_bytes();
+            if is_refunded
+                && let Some(used) = charge
+                    .reserve
+                    .and_then(|reserve| balance.used_reserves.get_mut(&reserve))
+            {
+                *used = used.saturating_sub(charge.bytes.unsigned_abs());
+            }
+        });
+    }
+
+    pub(crate) fn count_rejection(&mut self, account: AccountId) {
+        if self.rejections.len() < COUNTERS_MAX || self.rejections.contains_key(&account) {
+            *self.rejections.entry(account).or_default() += 1;
+        }
+    }
+
+    pub(crate) fn rejected(&self, account: AccountId) -> u64 {
+        self.rejections.get(&account).copied().unwrap_or(0)
+    }
+
+    fn update<T>(&mut self, account: AccountId, change: impl FnOnce(&mut Balance) -> T) -> T {
+        let mut balance = self.balances.remove(&account).unwrap_or_default();
+        let result = change(&mut balance);
+        if balance != Balance::default() {
+            self.balances.insert(account, balance);
+        }
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WHOLE_RESERVE: i64 = RESERVE_BYTES.cast_signed();
+
+    fn charge(bytes: i64, reserve: Option<Reserve>) -> Charge {
+        Charge {
+            account: AccountId::DEFAULT,
+            bytes,
+            reserve,
+        }
+    }
+
+    /// Makes a change in an account that is far above its quota. Returns whether it was admitted.
+    fn change(ledger: &mut Ledger, bytes: i64, reserve: Reserve, is_applied: Option<bool>) -> bool {
+        let admitted = ledger.admit(charge(bytes, Some(reserve)), 1 << 40, 100);
+        admitted
+            .map(|charge| ledger.settle(charge, is_applied))
+            .is_some()
+    }
+
+    #[test]
+    fn changes_in_flight_count_against_the_quota() {
+        let mut ledger = Ledger::default();
+        let first = ledger.admit(charge(60, None), 40, 100).unwrap();
+        assert!(ledger.admit(charge(1, None), 40, 100).is_none());
+        ledger.settle(first, Some(false));
+        assert!(ledger.balances.is_empty());
+    }
+
+    #[test]
+    fn an_exhausted_reserve_blocks_neither_other_reserves_nor_shrinking() {
+        let ledger = &mut Ledger::default();
+        assert!(change(
+            ledger,
+            WHOLE_RESERVE,
+            Reserve::NewIdentities,
+            Some(true)
+        ));
+        assert!(!change(ledger, 1, Reserve::NewIdentities, Some(true)));
+        assert!(change(ledger, 1, Reserve::IdentityUpdates, Some(true)));
+        assert!(ledger.admit(charge(-1, None), 1 << 40, 100).is_some());
+    }
+
+    #[test]
+    fn only_failed_growth_and_applied_shrinking_refill_a_reserve() {
+        let ledger = &mut Ledger::default();
+        assert!(change(ledger, WHOLE_RESERVE, Reserve::Workers, Some(false)));
+        assert!(change(ledger, WHOLE_RESERVE, Reserve::Workers, None));
+        for is_applied in [None, Some(false), Some(true)] {
+            assert!(change(ledger, -10, Reserve::Workers, is_applied));
+            assert_eq!(
+                change(ledger, 10, Reserve::Workers, Some(true)),
+                is_applied == Some(true)
+            );
+        }
+    }
+}

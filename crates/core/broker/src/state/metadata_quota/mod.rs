@@ -1,0 +1,35 @@
+//! What a broker handle and its node store for the metadata quota.
+
+pub(crate) mod ledger;
+
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use levada_types::AccountId;
+
+use self::ledger::Ledger;
+
+/// Returns the quota of an account, or `None` for the built-in one.
+pub(crate) type ConfiguredQuota = Box<dyn Fn(AccountId) -> Option<u64> + Send + Sync>;
+
+/// How the metadata quota applies to the changes that are made through a `Broker`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// The default, for clients' requests.
+    Quota,
+    /// For the internal state of existing resources, which may exceed the quota by a limited amount.
+    Reserve,
+    /// For changes that must never fail, and whose size another limit bounds.
+    Always,
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) configured: OnceLock<ConfiguredQuota>,
+    ledger: Mutex<Ledger>,
+}
+
+impl State {
+    pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,61 @@
+//! A node's in-memory state: caches, registered handlers, and what the background workers share with requests.
+//!
+//! Nothing here has a [`crate::Broker`] or sends a request to another node.
+
+pub(crate) mod metadata_quota;
+pub(crate) mod metric_samples;
+pub(crate) mod peer_handlers;
+pub(crate) mod queues;
+pub(crate) mod row_cache;
+pub(crate) mod scrub;
+pub(crate) mod shutdown;
+pub(crate) mod streams;
+pub(crate) mod tiering;
+pub(crate) mod topics;
+pub(crate) mod usage;
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use bytes::Bytes;
+use levada_engine::Arrival;
+use levada_types::PartitionId;
+
+use self::metric_samples::Counts;
+use self::peer_handlers::{Homes, Listeners};
+use self::row_cache::{Cached, OwnedName};
+use self::shutdown::Shutdown;
+use self::usage::LocalUsage;
+use crate::model::Table;
+
+/// What a node keeps in memory for its broker. It is made before the router, which holds it, so it can't hold a router
+/// itself.
+#[derive(Default)]
+pub struct State {
+    pub(crate) queues: queues::State,
+    pub(crate) streams: streams::State,
+    pub(crate) tables: Cached<OwnedName, Table>,
+    pub(crate) tiering: tiering::State,
+    pub(crate) scrub: scrub::State,
+    pub(crate) topics: topics::State,
+    pub(crate) homes: Arc<Homes>,
+    pub(crate) listeners: Listeners,
+    pub(crate) counts: Counts,
+    pub(crate) trace_history: OnceLock<Weak<dyn TraceHistory>>,
+    pub(crate) metadata: metadata_quota::State,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) usage: Arc<LocalUsage>,
+}
+
+/// The history of traced messages on one node.
+pub trait TraceHistory: Send + Sync {
+    /// Records arrivals in a partition that this node leads.
+    fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]);
+    /// Executes an encoded query. `None` if it is malformed.
+    fn search(&self, query: Bytes) -> Option<Bytes>;
+}
+
+impl State {
+    pub(crate) fn trace_history(&self) -> Option<Arc<dyn TraceHistory>> {
+        self.trace_history.get()?.upgrade()
+    }
+}

@@ -1,0 +1,73 @@
+//! The handlers that services register for requests from other nodes.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use levada_router::method;
+use levada_types::NodeId;
+
+/// Answers what other nodes ask of a home that is here.
+pub type HomeAnswer = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
+
+/// What has its home somewhere. The number stands before each question between nodes, so it is never used for something else.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HomeKind {
+    /// Functions, by their places.
+    Functions = 1,
+    /// Figures over time: one home for all.
+    Metrics = 2,
+    /// The senders of bucket notifications.
+    Buckets = 6,
+    /// The rate limits of API destinations.
+    RateLimits = 7,
+}
+
+/// Who answers, once there is somebody.
+#[derive(Default)]
+pub(crate) struct Homes(RwLock<BTreeMap<u8, HomeAnswer>>);
+
+impl Homes {
+    pub(crate) fn set(&self, kind: HomeKind, answer: HomeAnswer) {
+        let mut answers = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        answers.insert(kind as u8, answer);
+    }
+
+    pub(crate) fn answer(&self, kind: u8) -> Option<HomeAnswer> {
+        let answers = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        answers.get(&kind).cloned()
+    }
+}
+
+/// The subject of a broadcast.
+#[derive(Clone, Copy, Debug)]
+pub enum Channel {
+    /// Recent requests by account.
+    Traffic,
+    /// Routes on which deliveries fail or have recovered.
+    DeliveryStatus,
+}
+
+impl Channel {
+    pub(crate) const ALL: [Self; 2] = [Self::Traffic, Self::DeliveryStatus];
+
+    pub(crate) const fn method(self) -> u32 {
+        match self {
+            Self::Traffic => method::TRAFFIC,
+            Self::DeliveryStatus => method::DELIVERY_STATUS,
+        }
+    }
+}
+
+/// Receives a peer's message.
+pub type Listener = Box<dyn Fn(NodeId, &[u8]) + Send + Sync>;
+
+#[derive(Default)]
+pub(crate) struct Listeners(pub(crate) [Arc<OnceLock<Listener>>; Channel::ALL.len()]);
+
+impl Listeners {
+    pub(crate) fn set(&self, channel: Channel, listener: Listener) {
+        let _ = self.0[channel as usize].set(listener);
+    }
+}

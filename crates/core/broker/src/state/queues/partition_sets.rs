@@ -1,0 +1,35 @@
+//! The sets of queue partitions that have messages to push, or that this node polls on another node.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard};
+
+use levada_types::{PartitionId, QueueId};
+use tokio::sync::Notify;
+
+/// Parts of delivery queues that this node leads and in which messages became claimable, each once.
+#[derive(Default)]
+pub(crate) struct ReadyParts {
+    parts: Mutex<BTreeSet<(QueueId, PartitionId)>>,
+    pub(crate) notify: Notify,
+}
+
+impl ReadyParts {
+    pub(crate) fn note(&self, queue: QueueId, partition: PartitionId) {
+        self.lock().insert((queue, partition));
+        self.notify.notify_one();
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeSet<(QueueId, PartitionId)>> {
+        self.parts.lock().unwrap_or_else(|e| e.into_inner())
+    }
+}
+
+/// Queue parts without a copy here for which this node has a request open at the leader.
+#[derive(Default)]
+pub(crate) struct RemotePolls(Mutex<BTreeSet<(QueueId, PartitionId)>>);
+
+impl RemotePolls {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeSet<(QueueId, PartitionId)>> {
+        self.0.lock().unwrap_or_else(|e| e.into_inner())
+    }
+}

@@ -1,0 +1,50 @@
+//! The state that a node's scrubbers share with status requests.
+
+pub(crate) mod progress;
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+
+use self::progress::Progress;
+
+/// The state of a node's scrubbers.
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) disk: Shared,
+    pub(crate) tiered: Shared,
+    /// Whether the node verifies tiered objects while it leads the catalog.
+    pub(crate) is_tiered_enabled: AtomicBool,
+}
+
+/// The state of a running scrubber.
+#[derive(Clone)]
+pub(crate) struct Active {
+    pub(crate) interval: Duration,
+    pub(crate) progress: Progress,
+    pub(crate) list_error: Option<String>,
+    pub(crate) save_error: Option<String>,
+}
+
+/// What a scrubber shares with requests. It is empty while the scrubber does not run on this node.
+#[derive(Default)]
+pub(crate) struct Shared {
+    active: Mutex<Option<Active>>,
+    pub(crate) requested: Notify,
+}
+
+impl Shared {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Option<Active>> {
+        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts a pass, unless one is running.
+    pub(crate) fn request_pass(&self, now_ms: u64) {
+        if let Some(active) = &mut *self.lock() {
+            active.progress.start(now_ms);
+            self.requested.notify_one();
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The state that the loops of the tiering worker share.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use levada_types::{NodeId, PartitionId};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The size of a shard that each replica has requested, and when.
+type Limits = BTreeMap<(PartitionId, NodeId), (u64, Instant)>;
+
+#[derive(Default)]
+pub(crate) struct State {
+    /// The latest check found the cluster's marker in the store. Uploads and deletions wait for that.
+    pub(crate) is_verified: AtomicBool,
+    pub(crate) local_bytes: AtomicU64,
+    pub(crate) uploaded_bytes: AtomicU64,
+    limits: Mutex<Limits>,
+    /// Held while a damaged object is uploaded again, so that only one is in memory.
+    pub(crate) reupload: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) checks: Health,
+    pub(crate) uploads: Health,
+    pub(crate) deletes: Health,
+}
+
+impl State {
+    pub(crate) fn limits(&self) -> MutexGuard<'_, Limits> {
+        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The failures of one loop.
+#[derive(Default)]
+pub(crate) struct Health {
+    pub(crate) errors: AtomicU64,
+    current: watch::Sender<Option<String>>,
+}
+
+impl Health {
+    /// Records the errors of a round.
+    pub(crate) fn record(&self, errors: impl IntoIterator<Item = String>) {
+        let mut errors: Vec<_> = errors.into_iter().collect();
+        self.errors.fetch_add(errors.len() as u64, Relaxed);
+        self.set_error(errors.pop());
+    }
+
+    /// Replaces the reported error, and logs the start of a series of failures.
+    pub(crate) fn set_error(&self, error: Option<String>) {
+        let previous = self.current.send_replace(error.clone());
+        if let (None, Some(error)) = (previous, error.as_deref()) {
+            tracing::warn!(
+                error,
+                "a tiered storage operation failed and will be retried"
+            );
+        }
+    }
+
+    pub(crate) fn error(&self) -> Option<String> {
+        self.current.borrow().clone()
+    }
+}

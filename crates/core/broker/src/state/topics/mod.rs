@@ -1,0 +1,14 @@
+//! A node's in-memory state for topics.
+
+pub(crate) mod subscribers;
+
+use super::row_cache::{Cached, OwnedName};
+use crate::model::Topic;
+
+/// What this node keeps of topics.
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) by_name: Cached<OwnedName, Topic>,
+    pub(crate) audiences: subscribers::Audiences,
+    pub(crate) fan_out_added: tokio::sync::Notify,
+}

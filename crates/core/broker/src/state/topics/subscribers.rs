@@ -1,0 +1,219 @@
+//! The audience of a topic: its confirmed subscriptions, all of one version of the topic.
+
+use std::any::Any;
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock, RwLock};
+
+use levada_engine::Subscription as Row;
+use levada_engine::proto::TopicRow;
+use levada_router::CatalogCopy;
+use levada_types::memory;
+
+use crate::model::Topic;
+
+/// Limit of subscriptions that are cached for publishing, of all topics; at the limit the cache is emptied.
+const CACHED_MAX: usize = 262_144;
+/// A topic counts as at most this many subscriptions. Otherwise a very large topic and any other would evict each other
+/// on every publish.
+const WEIGHT_MAX: usize = CACHED_MAX / 16;
+/// Attributes, such as filter policies, count as one more subscription for this much memory.
+const BYTES_PER_WEIGHT: u64 = 1_024;
+/// Subscriptions that are read from the catalog under one lock, so that nothing waits long for it.
+const READ_MAX: usize = 4_096;
+/// Attempts to read the subscriptions in pages, each of which fails if the topic changes between two pages. After them
+/// all are read in one go.
+const PAGED_TRIES_MAX: usize = 4;
+
+/// One version of a subscription.
+pub struct Subscription {
+    /// The catalog's row.
+    pub row: Arc<Row>,
+    attribute_weight: usize,
+    derived: OnceLock<Box<dyn Any + Send + Sync>>,
+}
+
+impl std::fmt::Debug for Subscription {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Subscription").field(&self.row).finish()
+    }
+}
+
+impl Subscription {
+    fn new(row: Arc<Row>) -> Self {
+        let bytes: u64 = row
+            .attributes()
+            .map(|(_, value)| memory::of_text(value))
+            .sum();
+        Self {
+            attribute_weight: (bytes / BYTES_PER_WEIGHT) as usize,
+            row,
+            derived: OnceLock::new(),
+        }
+    }
+
+    /// A value that the caller derives from the row, computed once for each version of it; `None` if it was first
+    /// derived as another type.
+    pub fn derived<T: Send + Sync + 'static>(&self, make: impl FnOnce(&Row) -> T) -> Option<&T> {
+        let derived = self.derived.get_or_init(|| Box::new(make(&self.row)));
+        derived.downcast_ref()
+    }
+}
+
+/// The confirmed subscriptions of one version of a topic, by number.
+#[derive(Debug)]
+pub struct Audience {
+    /// The topic, in that version.
+    pub topic: Arc<Topic>,
+    /// Its confirmed subscriptions.
+    pub subscriptions: Vec<Arc<Subscription>>,
+    attribute_weight: usize,
+    kept: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
+}
+
+impl Audience {
+    /// An audience that is not cached.
+    pub(crate) fn of(topic: Arc<Topic>, rows: Vec<Arc<Row>>) -> Self {
+        Self {
+            topic,
+            subscriptions: renewed(None, rows),
+            attribute_weight: 0,
+            kept: Arc::default(),
+        }
+    }
+
+    /// Its share of [`CACHED_MAX`]. A topic without subscriptions counts too.
+    fn weight(&self) -> usize {
+        (self.subscriptions.len() + self.attribute_weight + 1).min(WEIGHT_MAX)
+    }
+
+    /// A value that the caller keeps for the topic. It is handed on from version to version as long as the topic stays
+    /// cached; `None` if it was first made as another type.
+    pub fn kept<T: Clone + Default + Send + Sync + 'static>(&self) -> Option<T> {
+        let kept = self.kept.get_or_init(|| Box::new(T::default()));
+        kept.downcast_ref().cloned()
+    }
+
+    /// The same version of the topic with only some of its subscriptions.
+    pub fn with_only(&self, subscriptions: Vec<Arc<Subscription>>) -> Self {
+        Self {
+            topic: self.topic.clone(),
+            subscriptions,
+            attribute_weight: self.attribute_weight,
+            kept: self.kept.clone(),
+        }
+    }
+}
+
+/// A cache of audiences.
+#[derive(Default)]
+pub(crate) struct Audiences {
+    by_topic: RwLock<HashMap<u64, Arc<Audience>>>,
+}
+
+impl Audiences {
+    fn get(&self, topic: u64) -> Option<Arc<Audience>> {
+        let by_topic = self.by_topic.read().unwrap_or_else(|e| e.into_inner());
+        by_topic.get(&topic).cloned()
+    }
+
+    fn put(&self, audience: Arc<Audience>, version_of: impl Fn(u64) -> Option<u64>) {
+        let mut by_topic = self.by_topic.write().unwrap_or_else(|e| e.into_inner());
+        // Deleted topics and replaced attributes must not retain more memory than their weight accounts for.
+        by_topic.retain(|topic, cached| {
+            cached.weight() < WEIGHT_MAX
+                || version_of(*topic).is_some_and(|version| {
+                    cached.attribute_weight < WEIGHT_MAX || version == cached.topic.row.version
+                })
+        });
+        let others = by_topic.values().map(|cached| cached.weight());
+        if others.sum::<usize>() + audience.weight() > CACHED_MAX {
+            by_topic.clear();
+        }
+        let topic = audience.topic.row.topic;
+        let is_older = |other: &Arc<Audience>| other.topic.row.version > audience.topic.row.version;
+        if !by_topic.get(&topic).is_some_and(is_older) {
+            by_topic.insert(topic, audience);
+        }
+    }
+
+    /// The audience of a topic's latest version in this node's copy of the catalog; `None` if it was deleted.
+    pub(crate) fn latest(&self, catalog: &CatalogCopy, topic: u64) -> Option<Arc<Audience>> {
+        let version_of =
+            |topic| catalog.read(|catalog| catalog.topic(topic).map(|row| row.version));
+        let version = version_of(topic)?;
+        let before = self.get(topic);
+        if let Some(audience) = &before
+            && audience.topic.row.version >= version
+        {
+            return Some(audience.clone());
+        }
+        let (row, rows) = rows_of(catalog, topic)?;
+        let subscriptions = renewed(before.as_deref(), rows);
+        let audience = Arc::new(Audience {
+            attribute_weight: subscriptions.iter().map(|one| one.attribute_weight).sum(),
+            subscriptions,
+            topic: Arc::new(Topic::from_row(row)?),
+            kept: before.map_or_else(Arc::default, |before| before.kept.clone()),
+        });
+        self.put(audience.clone(), version_of);
+        Some(audience)
+    }
+}
+
+/// A topic and its confirmed subscriptions, all of one version.
+fn rows_of(copy: &CatalogCopy, topic: u64) -> Option<(TopicRow, Vec<Arc<Row>>)> {
+    for attempt in 0..=PAGED_TRIES_MAX {
+        let max = if attempt < PAGED_TRIES_MAX {
+            READ_MAX
+        } else {
+            usize::MAX
+        };
+        if let Some(found) = pages_of(copy, topic, max)? {
+            return Some(found);
+        }
+    }
+    None
+}
+
+/// The outer option is none if there is no such topic, the inner one if the topic changed between two pages.
+fn pages_of(
+    copy: &CatalogCopy,
+    topic: u64,
+    max: usize,
+) -> Option<Option<(TopicRow, Vec<Arc<Row>>)>> {
+    let mut first: Option<TopicRow> = None;
+    let mut rows: Vec<Arc<Row>> = Vec::new();
+    let mut after = 0;
+    loop {
+        let (row, page) = copy.read(|catalog| {
+            let row = catalog.topic(topic)?.clone();
+            let page = catalog.subscriptions_of_topic(topic, after, max);
+            let page: Vec<Arc<Row>> = page.into_iter().cloned().collect();
+            Some((row, page))
+        })?;
+        let of = first.get_or_insert(row.clone());
+        if of.version != row.version {
+            return Some(None);
+        }
+        let is_last = page.len() < max;
+        after = page.last().map_or(after, |row| row.number);
+        rows.extend(page.into_iter().filter(|row| row.is_confirmed()));
+        if is_last {
+            return Some(Some((row, rows)));
+        }
+    }
+}
+
+/// Wraps rows, by number. A row that has not changed keeps its old [`Subscription`], with the values derived from it.
+fn renewed(before: Option<&Audience>, rows: Vec<Arc<Row>>) -> Vec<Arc<Subscription>> {
+    let before = before.map_or(&[][..], |audience| &audience.subscriptions);
+    let mut before = before.iter().peekable();
+    let renew = |row: Arc<Row>| {
+        while before.next_if(|old| old.row.number < row.number).is_some() {}
+        match before.peek() {
+            Some(old) if Arc::ptr_eq(&old.row, &row) => (*old).clone(),
+            _ => Arc::new(Subscription::new(row)),
+        }
+    };
+    rows.into_iter().map(renew).collect()
+}

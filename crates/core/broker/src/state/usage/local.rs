@@ -1,0 +1,235 @@
+//! Measures the partitions that this node leads.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use levada_engine::{BlockRef, Catalog};
+use levada_replica::{Group, block_id};
+use levada_router::Router;
+use levada_types::{AccountId, LogId, PartitionId, QueueId};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::block_sizes::BlockSizes;
+use super::stored_bytes::StoredBytes;
+
+/// The region of the streams that hold the metrics of all accounts.
+const METRICS_REGION: &str = "us-east-1-metrics";
+/// The regions of the internal tables that hold uploaded code and mobile endpoints, under hash keys of the form `KIND/ACCOUNT/...`.
+const SHARED_TABLE_REGIONS: [&str; 2] = ["checkpoints", "shelf"];
+/// How long a measurement waits for the catalog to catch up after a start.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Bytes by account number.
+type ByAccount = BTreeMap<u64, u64>;
+/// By partition number. Nodes exchange this map as JSON.
+pub(crate) type ByPartition = BTreeMap<u32, Measurement>;
+
+/// One partition's share of [`StoredBytes`].
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Measurement {
+    accounts: ByAccount,
+    small_tables: ByAccount,
+}
+
+#[derive(Default)]
+pub(crate) struct LocalUsage {
+    /// Whether the catalog has caught up since the node started.
+    has_caught_up: AtomicBool,
+    caches: Mutex<BTreeMap<PartitionId, Cache>>,
+    /// The latest measurement of every partition in the cluster.
+    latest: Mutex<ByPartition>,
+}
+
+/// The reusable part of a partition's previous measurement.
+#[derive(Default)]
+struct Cache {
+    blocks: BTreeMap<LogId, BlockSizes>,
+    /// For each shared table, its size when it was last scanned, and the result.
+    shared_tables: BTreeMap<QueueId, (u64, ByAccount)>,
+}
+
+enum Owner {
+    Account(AccountId),
+    /// The resource is a table of this account.
+    Table(AccountId),
+    /// Each item of a shared table has its own owner.
+    PerItem,
+}
+
+impl LocalUsage {
+    /// None until the catalog has caught up, because a restarted node does not know the owners of recent resources.
+    pub(crate) async fn measure(&self, router: &Router) -> Option<ByPartition> {
+        if !self.has_caught_up.load(Ordering::Relaxed) {
+            timeout(CATCH_UP_TIMEOUT, router.catch_up_catalog())
+                .await
+                .ok()?
+                .ok()?;
+            self.has_caught_up.store(true, Ordering::Relaxed);
+        }
+        Some(self.measure_led(router))
+    }
+
+    /// Whether this node has ever recorded a measurement of the partition.
+    pub(crate) fn is_known(&self, partition: PartitionId) -> bool {
+        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.contains_key(&partition.0)
+    }
+
+    fn measure_led(&self, router: &Router) -> ByPartition {
+        let mut caches = self.caches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut previous = std::mem::take(&mut *caches);
+        let mut measured = ByPartition::new();
+        for group in router.hosted() {
+            if group.leads_with_all_applied() {
+                let mut cache = previous.remove(&group.id()).unwrap_or_default();
+                measured.insert(group.id().0, cache.measure(router, &group));
+                caches.insert(group.id(), cache);
+            }
+        }
+        measured
+    }
+
+    /// Records new measurements, and returns each account's total over all partitions.
+    pub(crate) fn merge(&self, measured: ByPartition) -> StoredBytes {
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.extend(measured);
+        StoredBytes {
+            accounts: sum(latest.values().map(|partition| &partition.accounts)),
+            small_tables: sum(latest.values().map(|partition| &partition.small_tables)),
+            ..StoredBytes::default()
+        }
+    }
+}
+
+fn sum<'a>(partitions: impl Iterator<Item = &'a ByAccount>) -> BTreeMap<AccountId, u64> {
+    let mut totals = BTreeMap::<_, u64>::new();
+    for (account, bytes) in partitions.flatten() {
+        if let Some(account) = AccountId::from_number(*account) {
+            let total = totals.entry(account).or_default();
+            *total = total.saturating_add(*bytes);
+        }
+    }
+    totals
+}
+
+impl Cache {
+    fn measure(&mut self, router: &Router, group: &Group) -> Measurement {
+        let (mut totals, mut small_tables) = (ByAccount::new(), ByAccount::new());
+        for (id, bytes) in self.resource_sizes(router, group) {
+            match router.catalog().read(|catalog| owner_of(catalog, id)) {
+                Some(Owner::Account(account)) => {
+                    *totals.entry(account.number()).or_default() += bytes
+                }
+                Some(Owner::Table(account)) => {
+                    *totals.entry(account.number()).or_default() += bytes;
+                    *small_tables.entry(account.number()).or_default() +=
+                        bytes.min(StoredBytes::SMALL_TABLE_BYTES_MAX);
+                }
+                Some(Owner::PerItem) => {
+                    for (account, bytes) in self.item_sizes(group, id, bytes) {
+                        *totals.entry(*account).or_default() += bytes;
+                    }
+                }
+                None => {}
+            }
+        }
+        Measurement {
+            accounts: totals,
+            small_tables,
+        }
+    }
+
+    /// The sizes of the partition's logs and tables. A log can occur twice.
+    fn resource_sizes(&mut self, router: &Router, group: &Group) -> Vec<(QueueId, u64)> {
+        let mut previous = std::mem::take(&mut self.blocks);
+        let mut sizes = Vec::new();
+        group.read(|partition| {
+            for footprint in partition.footprints() {
+                let (log, count) = (footprint.log(), footprint.block_count());
+                sizes.push((log, footprint.tail_bytes() + partition.tiered_bytes(log)));
+                if count > 0 {
+                    let mut blocks = previous.remove(&log).unwrap_or_default();
+                    let appended = footprint.blocks_after(blocks.newest());
+                    blocks.update(appended, count, |first| footprint.has_block(first));
+                    self.blocks.insert(log, blocks);
+                }
+            }
+            sizes.extend(
+                partition
+                    .tables()
+                    .map(|id| (id, partition.table_size(id).bytes)),
+            );
+        });
+        for (&queue, blocks) in &mut self.blocks {
+            let id = |first| block_id(group.id(), BlockRef { queue, first });
+            let store = &router.records().blocks;
+            let original = blocks.total(|first| store.record_bytes(id(first)));
+            // The store's figure includes headers, but is lower once blocks have been compacted.
+            sizes.push((
+                queue,
+                original.min(store.log_bytes(group.id(), queue.0..=queue.0)),
+            ));
+        }
+        sizes.retain(|(_, bytes)| *bytes > 0);
+        sizes
+    }
+
+    fn item_sizes(&mut self, group: &Group, table: QueueId, table_bytes: u64) -> &ByAccount {
+        let (scanned_bytes, sizes) = self.shared_tables.entry(table).or_default();
+        if *scanned_bytes != table_bytes {
+            *scanned_bytes = table_bytes;
+            sizes.clear();
+            group.read(|partition| {
+                for (hash_key, bytes) in partition.item_sizes(table) {
+                    if let Some(account) = item_owner(hash_key) {
+                        *sizes.entry(account.number()).or_default() += bytes;
+                    }
+                }
+            });
+        }
+        sizes
+    }
+}
+
+/// None for a deleted resource, and for data that all accounts share.
+fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
+    // An implicit queue counts as its topic.
+    let id = match id.subscription() {
+        Some(number) => QueueId(catalog.subscription(number)?.topic),
+        None => id,
+    };
+    let account = if let Some(queue) = catalog.queue(id) {
+        &queue.account
+    } else if let Some(topic) = catalog.topic(id.0) {
+        &topic.account
+    } else if let Some(table) = catalog.table(id.0) {
+        if let Ok(owner) = table.blob_owner.parse() {
+            return Some(Owner::Account(owner));
+        }
+        // Only internal tables can have a colon in their name.
+        if table.name.starts_with(':') {
+            return SHARED_TABLE_REGIONS
+                .contains(&table.region.as_str())
+                .then_some(Owner::PerItem);
+        }
+        return table.account.parse().ok().map(Owner::Table);
+    } else {
+        let (stream, _) = catalog.shard_of(id)?;
+        if stream.region == METRICS_REGION && stream.account.parse() == Ok(AccountId::DEFAULT) {
+            return None;
+        }
+        &stream.account
+    };
+    account.parse().ok().map(Owner::Account)
+}
+
+fn item_owner(hash_key: &[u8]) -> Option<AccountId> {
+    let mut parts = str::from_utf8(hash_key).ok()?.split('/');
+    parts
+        .next()
+        .filter(|kind| kind.ends_with("-code") || matches!(*kind, "application" | "endpoint"))?;
+    parts.next()?.parse().ok()
+}

@@ -1,0 +1,234 @@
+//! Finishes changes of streams: shards that are new, split, merged or past their retention; queues on streams that are
+//! created, changed or deleted. It also measures the load of streams in on-demand mode, and begins to split and merge
+//! their shards. It runs on every node and acts on the one that leads the catalog; if that one is interrupted, the next
+//! leader continues.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use levada_engine::proto::{ShardRow, StreamQueueRow, StreamQueueStart, StreamRow, StreamStatus};
+use levada_engine::replaced_shards;
+use levada_router::{RouteError, Router};
+use levada_types::{PartitionId, Timestamp, boxed};
+
+use super::on_demand::Watch;
+use super::reshard::{steps_towards, with_children};
+use crate::broker::Broker;
+use crate::catalog::Changes;
+use crate::state::metadata_quota::Admission;
+
+/// Interval between two scans of all streams: closed shards expire.
+const LOOK_EVERY: Duration = Duration::from_secs(30);
+/// Pause before a failed round is repeated.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Runs until the process ends. Streams in on-demand mode are measured once in each window.
+#[boxed]
+pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
+    // A started resharding must finish. It was charged when it was requested.
+    let finisher = broker.with_admission(Admission::Always);
+    let router = broker.router.clone();
+    let (mut feed, mut pause) = (broker.catalog_feed(), LOOK_EVERY);
+    let mut watch = Watch::new(on_demand_window);
+    loop {
+        let due_in = if broker.leads_part(PartitionId::CATALOG) {
+            watch.due_in()
+        } else {
+            LOOK_EVERY
+        };
+        let changes = tokio::time::timeout(due_in, feed.next(pause)).await;
+        let changes = changes.unwrap_or(Changes::Rows(BTreeSet::new()));
+        if changes == Changes::All {
+            pause = LOOK_EVERY;
+        }
+        if broker.leads_part(PartitionId::CATALOG) {
+            for row in unfinished(&router, &changes) {
+                if let Err(error) = step(&finisher, row).await {
+                    tracing::warn!(%error, "a step of a stream update failed; will retry");
+                    pause = RETRY_PAUSE;
+                }
+            }
+            for row in watch.look(&broker, &changes).await {
+                // Refused: the row has changed meanwhile, and is checked again in the next round.
+                if let Err(error) = broker.change_stream(row).await {
+                    tracing::warn!(%error, "failed to scale an on-demand stream; will retry");
+                }
+            }
+        } else {
+            watch.forget();
+        }
+    }
+}
+
+/// The changed streams that have an unfinished update.
+fn unfinished(router: &Router, changes: &Changes) -> Vec<StreamRow> {
+    let now_ms = router.catalog().group().now().as_millis();
+    router.catalog().read(|catalog| {
+        let rows = changes.streams(catalog).into_iter().filter(|row| {
+            row.status() != StreamStatus::Active
+                || is_expired_feed(row)
+                || row.consumers.iter().any(|consumer| !consumer.active)
+                || row.queues.iter().any(is_unsettled)
+                || row
+                    .shards
+                    .iter()
+                    .any(|shard| has_expired(row.retention_hours, shard, now_ms))
+        });
+        rows.cloned().collect()
+    })
+}
+
+fn is_expired_feed(row: &StreamRow) -> bool {
+    row.is_closed_feed() && row.shards.is_empty()
+}
+
+/// Whether all records of a closed shard are past their retention.
+fn has_expired(retention_hours: u32, shard: &ShardRow, now_ms: u64) -> bool {
+    let retention_ms = u64::from(retention_hours) * 3_600_000;
+    shard.closed_at != 0 && shard.closed_at.saturating_add(retention_ms) < now_ms
+}
+
+async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
+    if row.status() == StreamStatus::Deleting || is_expired_feed(&row) {
+        // Refused: another node has done it.
+        return broker.drop_stream(row.stream).await.map(|_| ());
+    }
+    let now_ms = broker.router.catalog().group().now().as_millis();
+    let retention_hours = row.retention_hours;
+    row.shards
+        .retain(|shard| !has_expired(retention_hours, shard, now_ms));
+    if begin_queues(broker, &mut row, now_ms).await? {
+        // The shards are configured in the next step, by the row as the catalog will have it.
+        return broker.change_stream(row).await.map(|_| ());
+    }
+    settle_queues(broker, &mut row).await?;
+    match row.status() {
+        StreamStatus::Creating => {
+            let shards = row.shards.iter().map(|s| broker.configure_shard(&row, s));
+            try_join_all(shards).await?;
+            row.set_status(StreamStatus::Active);
+        }
+        StreamStatus::Updating => row = update(broker, row).await?,
+        StreamStatus::Active | StreamStatus::Deleting => {}
+    }
+    row.consumers.iter_mut().for_each(|c| c.active = true);
+    // Refused: the row has changed meanwhile, and is checked again in the next round.
+    broker.change_stream(row).await.map(|_| ())
+}
+
+fn is_unsettled(queue: &StreamQueueRow) -> bool {
+    queue.status() != StreamStatus::Active
+}
+
+/// Determines where new queues begin in the existing shards. Returns whether there were any.
+async fn begin_queues(
+    broker: &Broker,
+    row: &mut StreamRow,
+    now_ms: u64,
+) -> Result<bool, RouteError> {
+    let mut queues = std::mem::take(&mut row.queues);
+    let is_new = |queue: &&mut StreamQueueRow| {
+        queue.status() == StreamStatus::Creating && queue.started_at == 0
+    };
+    let mut any = false;
+    for queue in queues.iter_mut().filter(is_new) {
+        let oldest_ms = now_ms.saturating_sub(u64::from(row.retention_hours) * 3_600_000);
+        let oldest_ms = oldest_ms.max(row.created_at).max(1);
+        let (at, from) = match queue.start() {
+            StreamQueueStart::Latest => (now_ms, None),
+            StreamQueueStart::TrimHorizon => (oldest_ms, Some(0)),
+            StreamQueueStart::AtTimestamp => (oldest_ms.max(queue.start_at), Some(queue.start_at)),
+        };
+        queue.starts = starts(broker, row, from).await?;
+        queue.started_at = at.max(1);
+        any = true;
+    }
+    row.queues = queues;
+    Ok(any)
+}
+
+/// For each shard the position of the first record that arrived at `from` or later; without `from` the position of its
+/// next record.
+async fn starts(
+    broker: &Broker,
+    row: &StreamRow,
+    from: Option<u64>,
+) -> Result<BTreeMap<u32, u64>, RouteError> {
+    if from == Some(0) {
+        return Ok(BTreeMap::new());
+    }
+    let shards = row.shards.iter().filter(|shard| !shard.pending);
+    let ends = shards.map(|shard| async move {
+        let at = from.map(Timestamp::from_millis);
+        let ends = match broker.shard_ends(shard, at).await {
+            // The start of the minute needs no read and skips nothing. Waiting for the store would delay all streams' changes.
+            Err(RouteError::TierUnreadable(_)) => {
+                let minute = from.map(|ms| Timestamp::from_millis(ms - ms % 60_000));
+                broker.shard_ends(shard, minute).await?
+            }
+            ends => ends?,
+        };
+        let first = if from.is_some() {
+            ends.since
+        } else {
+            ends.next
+        };
+        Ok::<_, RouteError>((shard.number, first))
+    });
+    Ok(try_join_all(ends).await?.into_iter().collect())
+}
+
+/// Configures every shard with the current queues; after that new queues are active, and deleted ones are removed.
+async fn settle_queues(broker: &Broker, row: &mut StreamRow) -> Result<(), RouteError> {
+    if !row.queues.iter().any(is_unsettled) {
+        return Ok(());
+    }
+    let shards = row.shards.iter();
+    try_join_all(shards.map(|shard| broker.configure_shard(row, shard))).await?;
+    row.queues
+        .retain(|queue| queue.status() != StreamStatus::Deleting);
+    let numbers: BTreeSet<u32> = row.shards.iter().map(|shard| shard.number).collect();
+    for queue in &mut row.queues {
+        queue.set_status(StreamStatus::Active);
+        queue.starts.retain(|shard, _| numbers.contains(shard));
+    }
+    Ok(())
+}
+
+/// Closes parents and opens their children. If more steps are needed for the wanted count, adds the next children.
+async fn update(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteError> {
+    let parents: BTreeSet<u32> = replaced_shards(&row).collect();
+    let places = (0..row.shards.len())
+        .filter(|p| row.is_closed_feed() || parents.contains(&row.shards[*p].number));
+    let closed = places.map(|place| {
+        let row = &row;
+        async move {
+            let end = broker.configure_shard(row, &row.shards[place]).await?;
+            Ok::<_, RouteError>((place, end))
+        }
+    });
+    let ends = try_join_all(closed).await?;
+    let children = row.shards.iter().filter(|shard| shard.pending);
+    try_join_all(children.map(|child| broker.configure_shard(&row, child))).await?;
+    for (place, end) in ends {
+        row.shards[place].end = end;
+    }
+    row.shards
+        .iter_mut()
+        .for_each(|shard| shard.pending = false);
+    let steps = match row.shards_wanted {
+        0 => Vec::new(),
+        wanted => steps_towards(&row, wanted),
+    };
+    if steps.is_empty() {
+        row.shards_wanted = 0;
+        row.set_status(StreamStatus::Active);
+        return Ok(row);
+    }
+    Ok(with_children(
+        &row,
+        &steps,
+        &broker.router.place_shards(steps.len()),
+    ))
+}

@@ -1,0 +1,85 @@
+//! Starts a subscription to a shard, after checking that no other node has a recent one for the same consumer.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_router::method::{self, malformed};
+use levada_router::{Question, Router, proto as peer};
+use levada_rpc::{Class, RemoteError};
+use levada_types::{NodeId, boxed};
+use prost::Message as _;
+use tokio::sync::watch;
+
+use crate::broker::Broker;
+use crate::state::streams::subscriptions::{SubscriptionKey, SubscriptionRefused, Subscriptions};
+
+/// Time-out of asking a member for its subscription.
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Broker {
+    /// Begins a subscription in place of the previous one, at whichever node that is. The receiver's `changed` fails
+    /// when the next subscription replaces this one.
+    #[boxed]
+    pub async fn begin_subscription(
+        &self,
+        key: SubscriptionKey,
+    ) -> Result<watch::Receiver<()>, SubscriptionRefused> {
+        let (router, subscriptions) = (&self.router, &self.state.streams.subscriptions);
+        let begun = subscriptions.begin(key.clone())?;
+        let request = peer::SubscribeRequest {
+            stream: key.stream,
+            registered_at: key.registered_at,
+            consumer: key.consumer.clone(),
+            shard: key.shard,
+        };
+        let body: Bytes = request.encode_to_vec().into();
+        let others = router.members().all().into_keys();
+        let asked = others.filter(|node| *node != router.node()).map(|node| {
+            let body = body.clone();
+            async move { refused_by(router, node, body).await }
+        });
+        if futures::future::join_all(asked).await.contains(&true) {
+            subscriptions.withdraw(&key, begun.number);
+            return Err(SubscriptionRefused::TooSoon);
+        }
+        if subscriptions.stays(&key, begun.number) {
+            Ok(begun.ended)
+        } else {
+            Err(SubscriptionRefused::TooSoon)
+        }
+    }
+}
+
+async fn refused_by(router: &Router, node: NodeId, body: Bytes) -> bool {
+    let Some(peer) = router.members().peer(node) else {
+        return false;
+    };
+    let reply = peer
+        .call(Class::Request, method::SUBSCRIBE, 0, body, ASK_TIMEOUT)
+        .await;
+    match reply.map(peer::SubscribeReply::decode) {
+        Ok(Ok(reply)) => reply.too_soon,
+        // The member is down, or of a version that does not know the request.
+        other => {
+            tracing::debug!(%node, ?other, "failed to query a member for active shard subscriptions");
+            false
+        }
+    }
+}
+
+/// Answers another node at which a consumer subscribes.
+pub(super) fn answer(
+    router: &Router,
+    subscriptions: &Subscriptions,
+    question: Question,
+) -> Result<Bytes, RemoteError> {
+    let request = peer::SubscribeRequest::decode(question.body).map_err(malformed)?;
+    let key = SubscriptionKey {
+        stream: request.stream,
+        registered_at: request.registered_at,
+        consumer: request.consumer,
+        shard: request.shard,
+    };
+    let too_soon = subscriptions.refuses(&key, router.node(), question.from);
+    Ok(peer::SubscribeReply { too_soon }.encode_to_vec().into())
+}

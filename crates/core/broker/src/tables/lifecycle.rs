@@ -1,0 +1,175 @@
+//! Finds, creates, changes and deletes tables.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use levada_engine::proto::{
+    self, DropTable, SetTable, TableRow, TableSizeReply, catalog, catalog_outcome, command,
+};
+use levada_engine::table_config_of;
+use levada_router::{Change, RouteError, unexpected};
+use levada_types::{AccountId, Region, boxed};
+
+use super::read;
+use crate::broker::Broker;
+use crate::model::{Table, is_own};
+
+impl Broker {
+    /// The table of that name; asks the catalog's leader before it says that there is none.
+    #[boxed]
+    pub async fn find_table(
+        &self,
+        account: AccountId,
+        region: &Region,
+        name: &str,
+    ) -> Result<Option<Arc<Table>>, RouteError> {
+        if is_own(name) {
+            return Ok(None);
+        }
+        self.find_any_table(account, region, name).await
+    }
+
+    /// As [`Self::find_table`], the broker's own tables included.
+    pub(crate) async fn find_any_table(
+        &self,
+        account: AccountId,
+        region: &Region,
+        name: &str,
+    ) -> Result<Option<Arc<Table>>, RouteError> {
+        self.router
+            .find_in_catalog(|| self.known_table(account, region, name))
+            .await
+    }
+
+    pub(crate) fn known_table(
+        &self,
+        account: AccountId,
+        region: &Region,
+        name: &str,
+    ) -> Option<Arc<Table>> {
+        let key = (account, region.clone(), name.into());
+        let read = |catalog: &levada_engine::Catalog| {
+            let row = catalog.table_by_name(&account.to_string(), region.as_str(), name);
+            row.cloned().and_then(Table::from_row)
+        };
+        self.state.tables.get(self.router.catalog(), &key, read)
+    }
+
+    /// Up to `max` tables of an account in a region behind a name, by name; without the broker's own, which no user
+    /// sees.
+    pub fn tables(
+        &self,
+        account: AccountId,
+        region: &Region,
+        after: Option<&str>,
+        max: usize,
+    ) -> Vec<Table> {
+        let rows: Vec<TableRow> = self.router.catalog().read(|catalog| {
+            let found = catalog.tables_after(&account.to_string(), region.as_str(), after, max);
+            found.into_iter().cloned().collect()
+        });
+        let seen = rows.into_iter().filter(|row| !is_own(&row.name));
+        seen.filter_map(Table::from_row).collect()
+    }
+
+    /// The regions in which an account has tables.
+    pub fn table_regions(&self, account: AccountId) -> Vec<Region> {
+        let account = account.to_string();
+        self.router.catalog().read(|catalog| {
+            let rows = catalog
+                .tables()
+                .filter(|row| row.account == account && !is_own(&row.name));
+            let regions: BTreeSet<&str> = rows.map(|row| row.region.as_str()).collect();
+            regions.into_iter().flat_map(str::parse).collect()
+        })
+    }
+
+    /// Whether an account has at least `count` tables in a region. It copies none of them.
+    pub fn has_table_count(&self, account: AccountId, region: &Region, count: usize) -> bool {
+        self.router.catalog().read(|catalog| {
+            let rows =
+                catalog.tables_after(&account.to_string(), region.as_str(), None, usize::MAX);
+            rows.len() >= count && rows.iter().filter(|row| !is_own(&row.name)).count() >= count
+        })
+    }
+
+    /// Creates a table. It can be used as soon as this returns.
+    #[boxed]
+    pub async fn create_table(&self, mut row: TableRow) -> Change<Arc<Table>> {
+        row.partition = self
+            .router
+            .place_shards(1)
+            .first()
+            .copied()
+            .unwrap_or_default();
+        self.set_table(row, 0).await
+    }
+
+    /// Replaces a table's row if its version is still the one that was read.
+    #[boxed]
+    pub async fn change_table(&self, row: TableRow) -> Change<Arc<Table>> {
+        let version = row.version;
+        self.set_table(row, version).await
+    }
+
+    async fn set_table(&self, row: TableRow, if_version: u64) -> Change<Arc<Table>> {
+        let adds_feed = row.feeds.iter().any(|feed| feed.stream == 0);
+        let set = SetTable {
+            row: Some(row),
+            if_version,
+        };
+        let table = match self.change_catalog(catalog::Kind::SetTable(set)).await? {
+            Ok(catalog_outcome::Kind::Table(row)) => {
+                Arc::new(Table::from_row(row).ok_or(RouteError::Unavailable)?)
+            }
+            other => return unexpected(other),
+        };
+        // A partition whose leader cannot be reached now is configured later: by its leader when that sees the catalog,
+        // or by the first request that finds it out of date.
+        let configured = self.configure_table(&table).await;
+        // Until then, a write through a node with an outdated catalog would bypass a new feed.
+        if adds_feed && if_version != 0 {
+            configured?;
+        }
+        Ok(Ok(table))
+    }
+
+    /// Removes a table with its items, if its version is still the one that was read.
+    #[boxed]
+    pub async fn drop_table(&self, table: &Table) -> Change<()> {
+        let drop = DropTable {
+            table: table.row.table,
+            if_version: table.row.version,
+        };
+        let dropped = self.update_catalog(catalog::Kind::DropTable(drop)).await?;
+        if dropped.is_ok() {
+            // Drops the items at once, so that a node whose catalog is behind can't write or read any more. If that
+            // fails, the partition's leader does it when it sees the catalog.
+            let kind = command::Kind::DropQueue(proto::DropQueue {
+                queue: table.row.table,
+            });
+            let _ = self.router.write(table.partition(), kind).await;
+        }
+        Ok(dropped)
+    }
+
+    /// Configures a table's partition as its row says.
+    pub(super) async fn configure_table(&self, table: &Table) -> Result<(), RouteError> {
+        let configure = proto::ConfigureTable {
+            config: Some(table_config_of(&table.row)),
+        };
+        let kind = command::Kind::ConfigureTable(configure);
+        let (answer, _) = self.router.write(table.partition(), kind).await?;
+        match answer.kind {
+            Some(proto::outcome::Kind::Done(_)) => Ok(()),
+            Some(proto::outcome::Kind::Misconfigured(_)) => Err(RouteError::NoSuchTable),
+            _ => Err(RouteError::Unavailable),
+        }
+    }
+
+    /// How much a table holds.
+    #[boxed]
+    pub async fn table_size(&self, table: &Table) -> Result<TableSizeReply, RouteError> {
+        read::size(self, table).await
+    }
+}

@@ -1,0 +1,206 @@
+//! Changes topics and subscriptions: first in the catalog, then in every part, and only then the request is answered.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::future::{join_all, try_join_all};
+use levada_engine::proto::{
+    self, ConfigureTopic, DeliveryQueue, DropQueue, DropSubscription, DropTopic, SetSubscription,
+    SetTopic, SubscriptionOutcome, SubscriptionRow, TopicConfig, TopicRow, catalog,
+    catalog_outcome, command, outcome,
+};
+use levada_engine::{Catalog, FAN_OUT_FORMAT, topic_config_of};
+use levada_router::{Change, RouteError, unexpected};
+use levada_types::{PartitionId, boxed};
+
+use crate::broker::Broker;
+use crate::model::Topic;
+
+/// The result of a Subscribe.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Subscribed {
+    /// The subscription.
+    pub row: SubscriptionRow,
+    /// There was one for that protocol and endpoint already, which is unchanged.
+    pub existed: bool,
+}
+
+impl Broker {
+    /// Creates a topic. The caller sets the row's names, attributes and tags.
+    #[boxed]
+    pub async fn create_topic(&self, mut row: TopicRow) -> Change<Arc<Topic>> {
+        let fifo = row.name.ends_with(".fifo");
+        row.partitions = self.router.place_queue(&row.name, fifo);
+        let topic = match self.write_topic(row, 0).await? {
+            Ok(topic) => topic,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        // Parts may be configured late, as nobody has subscribed yet. One whose leader cannot be reached now is
+        // configured by it when it sees the catalog, or by the first publish that finds it out of date.
+        let config = topic_config_of(&topic.row);
+        let parts = topic.partitions.iter();
+        join_all(parts.map(|partition| self.configure_topic(*partition, config))).await;
+        Ok(Ok(topic))
+    }
+
+    /// Replaces a topic's attributes and tags if its version is still the one that was read.
+    #[boxed]
+    pub async fn set_topic(&self, row: TopicRow) -> Change<Arc<Topic>> {
+        let version = row.version;
+        let changed = self.write_topic(row, version).await?;
+        if let Ok(topic) = &changed {
+            self.configure_topic_parts(topic.row.topic).await?;
+        }
+        Ok(changed)
+    }
+
+    async fn write_topic(&self, row: TopicRow, if_version: u64) -> Change<Arc<Topic>> {
+        let set = SetTopic {
+            row: Some(row),
+            if_version,
+        };
+        match self.change_catalog(catalog::Kind::SetTopic(set)).await? {
+            Ok(catalog_outcome::Kind::Topic(row)) => {
+                let topic = Topic::from_row(row).ok_or(RouteError::Unavailable)?;
+                Ok(Ok(Arc::new(topic)))
+            }
+            other => unexpected(other),
+        }
+    }
+
+    /// Deletes a topic, whatever its version. Its subscriptions go with it: a thousand at once, the rest soon after.
+    #[boxed]
+    pub async fn delete_topic(&self, topic: &Topic) -> Change<()> {
+        let dropped = self.drop_topic(topic.row.topic).await?;
+        if dropped.is_ok() {
+            // Drops the parts at once, so that a node whose catalog is behind can't publish any more. If that fails,
+            // the partition's leader does it when it sees the catalog.
+            let drops = topic.partitions.iter().map(|partition| {
+                let queue = topic.row.topic;
+                self.router
+                    .write(*partition, command::Kind::DropQueue(DropQueue { queue }))
+            });
+            join_all(drops).await;
+        }
+        Ok(dropped)
+    }
+
+    pub(super) async fn drop_topic(&self, topic: u64) -> Change<()> {
+        let drop = DropTopic {
+            topic,
+            if_version: 0,
+        };
+        self.update_catalog(catalog::Kind::DropTopic(drop)).await
+    }
+
+    /// Creates a subscription, or returns the existing one for its protocol and endpoint. If it is confirmed, every
+    /// publish that begins after this has returned reaches it. With `delivery` it gets a delivery queue with these
+    /// attributes.
+    ///
+    /// # Errors
+    /// If a part could not be updated. The subscription exists all the same: subscribing again finds it and updates the
+    /// parts.
+    #[boxed]
+    pub async fn subscribe(
+        &self,
+        mut row: SubscriptionRow,
+        delivery: Option<BTreeMap<String, String>>,
+    ) -> Change<Subscribed> {
+        row.version = 0;
+        self.set_subscription(row, delivery).await
+    }
+
+    /// Replaces a subscription's attributes, token and confirmation if its version is still the one that was read. With
+    /// `delivery` it gets a delivery queue, as with `subscribe`, unless it has one.
+    ///
+    /// # Errors
+    /// As with `subscribe`: the change is made all the same.
+    #[boxed]
+    pub async fn set_subscription(
+        &self,
+        row: SubscriptionRow,
+        delivery: Option<BTreeMap<String, String>>,
+    ) -> Change<Subscribed> {
+        let delivery = delivery.map(|attributes| {
+            if self.format() >= FAN_OUT_FORMAT && attributes == Catalog::implicit_attributes() {
+                return DeliveryQueue {
+                    is_implicit: true,
+                    ..DeliveryQueue::default()
+                };
+            }
+            DeliveryQueue {
+                partitions: self.router.place_queue(&row.endpoint, false),
+                attributes,
+                is_implicit: false,
+            }
+        });
+        let set = SetSubscription {
+            if_version: row.version,
+            row: Some(row),
+            delivery,
+        };
+        let outcome = match self
+            .change_catalog(catalog::Kind::SetSubscription(set))
+            .await?
+        {
+            Ok(catalog_outcome::Kind::Subscription(outcome)) => outcome,
+            other => return unexpected(other),
+        };
+        let SubscriptionOutcome { row, existed } = outcome;
+        let row = row.ok_or(RouteError::Unavailable)?;
+        self.configure_topic_parts(row.topic).await?;
+        Ok(Ok(Subscribed { row, existed }))
+    }
+
+    /// Deletes a subscription, and what waits in its delivery queue; if `if_version` is not 0, only in that version.
+    ///
+    /// # Errors
+    /// If a part could not be updated: messages may go to the subscription a while longer.
+    #[boxed]
+    pub async fn unsubscribe(&self, topic: u64, number: u64, if_version: u64) -> Change<()> {
+        let drop = DropSubscription {
+            subscription: number,
+            if_version,
+        };
+        let kind = catalog::Kind::DropSubscription(drop);
+        let dropped = self.update_catalog(kind).await?;
+        if dropped.is_ok() {
+            match self.configure_topic_parts(topic).await {
+                // The topic was deleted, too.
+                Ok(()) | Err(RouteError::NoSuchTopic) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(dropped)
+    }
+
+    /// Configures every part of a topic as this node's copy of the catalog has it.
+    pub(super) async fn configure_topic_parts(&self, topic: u64) -> Result<(), RouteError> {
+        let found = self.router.catalog().read(|catalog| {
+            let row = catalog.topic(topic)?;
+            Some((topic_config_of(row), row.partitions.clone()))
+        });
+        let (config, partitions) = found.ok_or(RouteError::NoSuchTopic)?;
+        let parts = partitions.into_iter().map(PartitionId);
+        try_join_all(parts.map(|partition| self.configure_topic(partition, config))).await?;
+        Ok(())
+    }
+
+    /// Configures one part.
+    pub(super) async fn configure_topic(
+        &self,
+        partition: PartitionId,
+        config: TopicConfig,
+    ) -> Result<(), RouteError> {
+        let configure = ConfigureTopic {
+            config: Some(config),
+        };
+        let kind = command::Kind::ConfigureTopic(configure);
+        let (answer, _) = self.router.write(partition, kind).await?;
+        match answer.kind {
+            Some(outcome::Kind::Done(proto::Done {})) => Ok(()),
+            Some(outcome::Kind::Misconfigured(_)) => Err(RouteError::NoSuchTopic),
+            _ => Err(RouteError::Unavailable),
+        }
+    }
+}

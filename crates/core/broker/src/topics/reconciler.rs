@@ -1,0 +1,66 @@
+//! Finishes the deletion of topics, and deletes subscriptions that were never confirmed. It runs on every node and acts
+//! on the one that leads the catalog; if that one is interrupted, the next leader continues.
+
+use std::time::Duration;
+
+use levada_engine::proto::CatalogRefusal;
+use levada_router::RouteError;
+use levada_types::limits::CONFIRMATION_TOKEN_MS;
+use levada_types::{Timestamp, boxed};
+
+use crate::broker::Broker;
+
+/// Interval between two rounds while the catalog does not change: unconfirmed subscriptions expire.
+const LOOK_EVERY: Duration = Duration::from_secs(60);
+/// Pause before a failed round is repeated.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Limit of unconfirmed subscriptions that one round deletes.
+const PENDING_MAX: usize = 256;
+
+/// Runs until the process ends.
+#[boxed]
+pub async fn keep_topics(broker: Broker) {
+    let mut rounds = broker.router.catalog_rounds();
+    loop {
+        let mut pause = LOOK_EVERY;
+        if rounds.begin()
+            && let Err(error) = clean_up(&broker).await
+        {
+            tracing::warn!(%error, "failed to clean up deleted topics and subscriptions; will retry");
+            pause = RETRY_PAUSE;
+        }
+        rounds.next(pause).await;
+    }
+}
+
+async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
+    let copy = broker.router.catalog();
+    let next = || copy.read(|catalog| catalog.topics_being_dropped().next());
+    while let Some(topic) = next() {
+        match broker.drop_topic(topic).await? {
+            // Refused: another node has done it.
+            Ok(()) | Err(CatalogRefusal::NoSuchTopic) => {}
+            Err(refusal) => {
+                tracing::error!(
+                    ?refusal,
+                    topic,
+                    "failed to remove the subscriptions of a deleted topic"
+                );
+                return Ok(());
+            }
+        }
+    }
+    let now_ms = copy.group().now().as_millis();
+    let before = Timestamp::from_millis(now_ms.saturating_sub(CONFIRMATION_TOKEN_MS));
+    let old: Vec<(u64, u64, u64)> = copy.read(|catalog| {
+        let old = catalog.subscriptions_pending_since(before, PENDING_MAX);
+        old.into_iter()
+            .map(|row| (row.topic, row.number, row.version))
+            .collect()
+    });
+    for (topic, number, version) in old {
+        // Refused: it was confirmed meanwhile, or is gone.
+        let _ = broker.unsubscribe(topic, number, version).await?;
+    }
+    Ok(())
+}

@@ -25,6 +25,9 @@ const LARGER: &[(&str, usize, &str)] = &[
     ),
 ];
 
+/// Crates that may have no cycle at all, neither of files nor of top-level modules.
+const ACYCLIC: &[&str] = &["core/broker"];
+
 /// A module's place in its crate, from the root; or any path into the crate.
 type Place = Vec<String>;
 
@@ -41,6 +44,9 @@ struct Module {
 
 type Modules = BTreeMap<Place, Module>;
 
+/// The direct imports of each file or module. Every imported name is also a key.
+type Graph = BTreeMap<String, BTreeSet<String>>;
+
 /// Findings for files given with their texts.
 pub(super) fn check(files: &[(String, String)]) -> Vec<String> {
     let mut crates: BTreeMap<&str, Vec<(Place, &str, &str)>> = BTreeMap::new();
@@ -49,8 +55,31 @@ pub(super) fn check(files: &[(String, String)]) -> Vec<String> {
             crates.entry(name).or_default().push((place, path, text));
         }
     }
-    let circles = crates.values().flat_map(|files| circles(&modules(files)));
-    judge(&circles.collect::<Vec<_>>(), LARGER)
+    let (mut findings, mut limited) = (Vec::new(), Vec::new());
+    for (name, files) in &crates {
+        let modules = modules(files);
+        if ACYCLIC.contains(name) {
+            findings.extend(check_acyclic(name, &modules));
+        } else {
+            limited.extend(circles(&modules));
+        }
+    }
+    findings.extend(judge(&limited, LARGER));
+    findings
+}
+
+fn check_acyclic(name: &str, modules: &Modules) -> Vec<String> {
+    let files = circles(modules).into_iter().map(|cycle| ("files", cycle));
+    let top_level = top_level_cycles(modules).into_iter();
+    files
+        .chain(top_level.map(|cycle| ("modules", cycle)))
+        .map(|(kind, cycle)| {
+            format!(
+                "crates/{name} must have no import cycle, but these {kind} form one: {}",
+                cycle.join(" ")
+            )
+        })
+        .collect()
 }
 
 fn judge(circles: &[Vec<String>], larger: &[(&str, usize, &str)]) -> Vec<String> {
@@ -253,23 +282,43 @@ fn owner(modules: &Modules, path: &[String], steps: usize) -> Option<Place> {
         .or(here)
 }
 
-/// The files of each circle.
+/// The files of each import cycle.
 fn circles(modules: &Modules) -> Vec<Vec<String>> {
-    /// Re-exports of re-exports.
+    cycles(&import_graph(modules, |path| &modules[path].file))
+}
+
+/// The top-level modules of each import cycle. A folder counts as one module.
+fn top_level_cycles(modules: &Modules) -> Vec<Vec<String>> {
+    cycles(&import_graph(modules, |path| {
+        path.first().map_or("crate", String::as_str)
+    }))
+}
+
+/// Modules with the same `label` become one vertex.
+fn import_graph<'a>(modules: &'a Modules, label: impl Fn(&'a Place) -> &'a str) -> Graph {
+    /// The longest chain of re-exports that is followed.
     const STEPS_MAX: usize = 8;
-    let needs = |place: &Place| -> BTreeSet<Place> {
-        let needs = modules[place].needs.iter();
-        needs
-            .filter_map(|path| owner(modules, path, STEPS_MAX))
-            .filter(|other| other != place)
-            .collect()
-    };
-    let arrows: BTreeMap<&Place, BTreeSet<Place>> =
-        modules.keys().map(|place| (place, needs(place))).collect();
-    let reached = |from: &Place| {
-        let (mut reached, mut next) = (BTreeSet::new(), vec![from]);
-        while let Some(place) = next.pop() {
-            for other in &arrows[place] {
+    let mut graph = Graph::new();
+    for (path, module) in modules {
+        let from = label(path);
+        let imports = module
+            .needs
+            .iter()
+            .filter_map(|import| modules.get_key_value(&owner(modules, import, STEPS_MAX)?))
+            .map(|(import, _)| label(import))
+            .filter(|to| *to != from);
+        let edges = graph.entry(from.to_owned()).or_default();
+        edges.extend(imports.map(str::to_owned));
+    }
+    graph
+}
+
+/// The strongly connected components that have more than one vertex.
+fn cycles(graph: &Graph) -> Vec<Vec<String>> {
+    let reachable_from = |start: &String| {
+        let (mut reached, mut next) = (BTreeSet::new(), vec![start]);
+        while let Some(vertex) = next.pop() {
+            for other in &graph[vertex] {
                 if reached.insert(other) {
                     next.push(other);
                 }
@@ -277,18 +326,19 @@ fn circles(modules: &Modules) -> Vec<Vec<String>> {
         }
         reached
     };
-    let reached: BTreeMap<&Place, BTreeSet<&Place>> = modules
+    let reachable: BTreeMap<&String, BTreeSet<&String>> = graph
         .keys()
-        .map(|place| (place, reached(place)))
+        .map(|vertex| (vertex, reachable_from(vertex)))
         .collect();
     let mut found: BTreeSet<Vec<String>> = BTreeSet::new();
-    for (place, others) in &reached {
-        let back = others
+    for (vertex, others) in &reachable {
+        let cycle: Vec<String> = others
             .iter()
-            .filter(|other| reached[*other].contains(place));
-        let circle: Vec<String> = back.map(|place| modules[*place].file.clone()).collect();
-        if circle.len() > 1 {
-            found.insert(circle);
+            .filter(|other| reachable[*other].contains(vertex))
+            .map(|other| (*other).clone())
+            .collect();
+        if cycle.len() > 1 {
+            found.insert(cycle);
         }
     }
     found.into_iter().collect()
@@ -353,6 +403,33 @@ mod tests {
             ("x/y", "pub fn call() {}"),
         ];
         assert_eq!(found(&apart).len(), 0);
+    }
+
+    #[test]
+    fn acyclic_crate_rejects_any_cycle_of_files_or_top_level_modules() {
+        let findings = |texts: &[(&str, &str)]| {
+            let files: Vec<_> = texts
+                .iter()
+                .map(|(path, text)| {
+                    (
+                        format!("crates/{}/src/{path}.rs", ACYCLIC[0]),
+                        (*text).to_owned(),
+                    )
+                })
+                .collect();
+            let mut findings = check(&files);
+            findings.retain(|finding| finding.contains("must have no import cycle"));
+            findings
+        };
+        let files = findings(&[("a/x", "use super::y::Y;"), ("a/y", "use super::x::X;")]);
+        assert!(matches!(&files[..], [one] if one.contains("these files form one")));
+        let folders = [
+            ("a/x", "use crate::b::B;"),
+            ("a/y", ""),
+            ("b", "use crate::a::y::Y;"),
+        ];
+        assert!(matches!(&findings(&folders)[..], [one] if one.ends_with("modules form one: a b")));
+        assert!(findings(&folders[..2]).is_empty());
     }
 
     #[test]

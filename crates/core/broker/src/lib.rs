@@ -25,12 +25,10 @@ mod catalog;
 mod hooks;
 mod internal_tables;
 mod model;
-mod outbox;
 mod peers;
 mod queues;
 mod resources;
 mod scrub;
-mod stack_store;
 mod state;
 mod streams;
 mod tables;
@@ -42,7 +40,7 @@ pub use broker::Broker;
 pub use catalog::{
     CatalogFeed, Changes, Document, DocumentError, MembershipView, MetadataStatus, decode_row,
 };
-pub use internal_tables::table::{Before, Put as PutResult};
+pub use internal_tables::{Before, InternalTable, InternalWrite, PutResult};
 pub use levada_engine::Selection;
 pub use levada_replica::{RowKey, RowWatch};
 pub use levada_router::{
@@ -52,7 +50,6 @@ pub use model::{
     Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage, Stream, Table,
     Topic, hash_of,
 };
-pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};
 pub use queues::{
     DeadLetters, GuardedReceive, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage,
     QueuePart,
@@ -62,7 +59,6 @@ pub use resources::dropped_records::{
     EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
 };
 pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
-pub use stack_store::{StackStore, StackWrite};
 pub use state::metadata_quota::Admission;
 pub use state::metric_samples::{Counted, CountedOf, DeliveredTo, Samples};
 pub use state::peer_handlers::{Channel, HomeAnswer, HomeKind, Listener};

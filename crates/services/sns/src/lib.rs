@@ -18,6 +18,7 @@ mod fan_out;
 mod filters;
 mod forms;
 mod limits;
+mod outbox_store;
 mod platform_store;
 mod publisher;
 mod queue_policy;

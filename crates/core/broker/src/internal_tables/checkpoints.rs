@@ -5,10 +5,10 @@ use bytes::Bytes;
 use levada_router::RouteError;
 use levada_types::boxed;
 
+use super::table::{Before, InternalTable, InternalWrite, PutResult};
 use crate::broker::Broker;
-use crate::internal_tables::table::{self as own, Before, Change, OwnTable, Put};
 
-const CHECKPOINTS: OwnTable = OwnTable("checkpoints");
+const TABLE_NAME: &str = "checkpoints";
 /// Checkpoints that are removed at once.
 const PAGE: usize = 100;
 
@@ -16,8 +16,8 @@ impl Broker {
     /// How far a reader is in a shard, as it has noted it.
     #[boxed]
     pub async fn checkpoint(&self, reader: &str, shard: &str) -> Result<Option<Bytes>, RouteError> {
-        match CHECKPOINTS.find(self).await? {
-            Some(table) => own::get(self, table, reader, shard).await,
+        match InternalTable::open(self, TABLE_NAME).await? {
+            Some(table) => table.get(reader, shard).await,
             None => Ok(None),
         }
     }
@@ -31,17 +31,17 @@ impl Broker {
         value: Bytes,
         known: Option<Bytes>,
     ) -> Result<bool, RouteError> {
-        let table = CHECKPOINTS.make(self).await?;
-        let change = Change {
+        let table = InternalTable::open_or_create(self, TABLE_NAME).await?;
+        let change = InternalWrite {
             kind: reader,
             name: shard,
             value: Some(value),
             before: known.map_or(Before::Nothing, Before::Value),
         };
-        match own::write(self, &table, vec![change]).await? {
-            Put::Done => Ok(true),
-            Put::Changed => Ok(false),
-            Put::Full => Err(RouteError::DiskFull),
+        match table.write(vec![change]).await? {
+            PutResult::Done => Ok(true),
+            PutResult::Changed => Ok(false),
+            PutResult::Full => Err(RouteError::DiskFull),
         }
     }
 
@@ -53,8 +53,8 @@ impl Broker {
         after: Option<&str>,
         max: usize,
     ) -> Result<Vec<(String, Bytes)>, RouteError> {
-        match CHECKPOINTS.find(self).await? {
-            Some(table) => own::page(self, &table, reader, after, max).await,
+        match InternalTable::open(self, TABLE_NAME).await? {
+            Some(table) => table.page(reader, after, max).await,
             None => Ok(Vec::new()),
         }
     }
@@ -66,37 +66,37 @@ impl Broker {
         reader: &str,
         names: &[String],
     ) -> Result<(), RouteError> {
-        let table = CHECKPOINTS.find(self).await?;
+        let table = InternalTable::open(self, TABLE_NAME).await?;
         let Some(table) = table.filter(|_| !names.is_empty()) else {
             return Ok(());
         };
-        let changes = names.iter().map(|name| Change {
+        let changes = names.iter().map(|name| InternalWrite {
             kind: reader,
             name,
             value: None,
             before: Before::Anything,
         });
-        own::write(self, &table, changes.collect()).await.map(drop)
+        table.write(changes.collect()).await.map(drop)
     }
 
     /// Removes everything that a reader has noted.
     #[boxed]
     pub async fn remove_checkpoints(&self, reader: &str) -> Result<(), RouteError> {
-        let Some(table) = CHECKPOINTS.find(self).await? else {
+        let Some(table) = InternalTable::open(self, TABLE_NAME).await? else {
             return Ok(());
         };
         loop {
-            let page = own::page(self, &table, reader, None, PAGE).await?;
+            let page = table.page(reader, None, PAGE).await?;
             if page.is_empty() {
                 return Ok(());
             }
-            let changes = page.iter().map(|(name, _)| Change {
+            let changes = page.iter().map(|(name, _)| InternalWrite {
                 kind: reader,
                 name,
                 value: None,
                 before: Before::Anything,
             });
-            own::write(self, &table, changes.collect()).await?;
+            table.write(changes.collect()).await?;
         }
     }
 }

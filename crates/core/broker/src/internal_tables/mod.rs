@@ -2,4 +2,6 @@
 
 mod checkpoints;
 mod shared_store;
-pub(crate) mod table;
+mod table;
+
+pub use table::{Before, InternalTable, InternalWrite, PutResult};

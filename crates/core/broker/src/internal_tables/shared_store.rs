@@ -7,17 +7,17 @@ use bytes::Bytes;
 use levada_router::RouteError;
 use levada_types::boxed;
 
+use super::table::{Before, InternalTable, InternalWrite, PutResult};
 use crate::broker::Broker;
-use crate::internal_tables::table::{self as own, Before, Change, OwnTable, Put};
 
-const STORE: OwnTable = OwnTable("shelf");
+const TABLE_NAME: &str = "shelf";
 
 impl Broker {
     /// The value of that name, if there is one.
     #[boxed]
     pub async fn get_shared(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
-        match STORE.find(self).await? {
-            Some(table) => own::get(self, table, kind, name).await,
+        match InternalTable::open(self, TABLE_NAME).await? {
+            Some(table) => table.get(kind, name).await,
             None => Ok(None),
         }
     }
@@ -30,30 +30,30 @@ impl Broker {
         name: &str,
         value: Bytes,
         before: &Before,
-    ) -> Result<Put, RouteError> {
-        let table = STORE.make(self).await?;
-        let change = Change {
+    ) -> Result<PutResult, RouteError> {
+        let table = InternalTable::open_or_create(self, TABLE_NAME).await?;
+        let change = InternalWrite {
             kind,
             name,
             value: Some(value),
             before: before.clone(),
         };
-        own::write(self, &table, vec![change]).await
+        table.write(vec![change]).await
     }
 
     /// Removes a value. One that is not there is no error.
     #[boxed]
     pub async fn remove_shared(&self, kind: &str, name: &str) -> Result<(), RouteError> {
-        let Some(table) = STORE.find(self).await? else {
+        let Some(table) = InternalTable::open(self, TABLE_NAME).await? else {
             return Ok(());
         };
-        let change = Change {
+        let change = InternalWrite {
             kind,
             name,
             value: None,
             before: Before::Anything,
         };
-        own::write(self, &table, vec![change]).await.map(drop)
+        table.write(vec![change]).await.map(drop)
     }
 
     /// Up to `max` values of a kind whose names follow `after`, by name.
@@ -64,8 +64,8 @@ impl Broker {
         after: Option<&str>,
         max: usize,
     ) -> Result<Vec<(String, Bytes)>, RouteError> {
-        match STORE.find(self).await? {
-            Some(table) => own::page(self, &table, kind, after, max).await,
+        match InternalTable::open(self, TABLE_NAME).await? {
+            Some(table) => table.page(kind, after, max).await,
             None => Ok(Vec::new()),
         }
     }

@@ -1,8 +1,4 @@
-//! The broker's own tables, such as the shared store. No user's request reaches them: their names begin with a
-//! character that AWS does not allow in names of tables.
-//!
-//! Each maps a kind and a name to bytes. Each has a region of its own, as all tables of a region share a partition: so
-//! other tables do not decide where it is.
+//! [`InternalTable`]: a key-value interface to a table that users cannot see.
 
 use std::sync::Arc;
 
@@ -10,12 +6,12 @@ use bytes::Bytes;
 use levada_engine::proto::{
     AttributePath, CatalogRefusal, Comparator, Comparison, ConditionStep, ItemRead, ItemWrite,
     KeyPart, KeySchema, KeyType, Operand, PathStep, QueryTable, RangeCondition, RangeTest,
-    ReadItems, TableRow, WriteDelete, WriteItems, WriteStatus, condition_step, item_write, operand,
-    path_step,
+    ReadItems, TableRow, TableSizeReply, WriteDelete, WriteItems, WriteStatus, condition_step,
+    item_write, operand, path_step,
 };
 use levada_router::RouteError;
 use levada_types::attribute::{decode_item, encode_item};
-use levada_types::{AccountId, AttributeValue, Item, Region};
+use levada_types::{AccountId, AttributeValue, Item, Region, boxed};
 
 use crate::broker::Broker;
 use crate::model::{MARK, Table};
@@ -44,7 +40,7 @@ pub enum Before {
 
 /// The result of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Put {
+pub enum PutResult {
     /// The change was made.
     Done,
     /// The condition did not hold: something else is stored.
@@ -53,46 +49,58 @@ pub enum Put {
     Full,
 }
 
-/// One of the broker's own tables, by the name of its region.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct OwnTable(pub(crate) &'static str);
-
-/// A change of one value.
-pub(crate) struct Change<'a> {
-    pub(crate) kind: &'a str,
-    pub(crate) name: &'a str,
-    /// None removes it.
-    pub(crate) value: Option<Bytes>,
-    pub(crate) before: Before,
+/// One write in an [`InternalTable::write`] transaction.
+#[derive(Clone, Debug)]
+pub struct InternalWrite<'a> {
+    /// The group of values that can be listed together.
+    pub kind: &'a str,
+    /// The key within that group.
+    pub name: &'a str,
+    /// `None` deletes the value.
+    pub value: Option<Bytes>,
+    /// The condition on the stored value.
+    pub before: Before,
 }
 
-impl OwnTable {
-    /// The table, if anything was ever put into it.
-    pub(crate) async fn find(self, broker: &Broker) -> Result<Option<Arc<Table>>, RouteError> {
-        let (account, region) = self.owner()?;
-        broker.find_any_table(account, &region, &self.name()).await
+/// A replicated key-value table for a service's state.
+///
+/// It maps a *kind* and a *name* to bytes. The values of one kind can be listed in the order of their names. Reads go
+/// to the partition's leader and are linearizable, and writes are atomic and can be conditional.
+///
+/// A table is identified by a `table_name` that is valid as a region name, such as `stacks`. That name is stored, so it
+/// must never change. Users cannot reach the table, because its name in the catalog starts with a character that AWS
+/// does not allow.
+///
+/// Every replica holds the values in memory, so the caller must bound their total size. Use a [`crate::BlobStore`]
+/// for bulk data, and [`Broker::set_values`] for small values that every node must read locally.
+pub struct InternalTable<'a> {
+    broker: &'a Broker,
+    table: Arc<Table>,
+}
+
+impl<'a> InternalTable<'a> {
+    /// Opens a table. Returns `None` if it has not been created.
+    #[boxed]
+    pub async fn open(broker: &'a Broker, table_name: &str) -> Result<Option<Self>, RouteError> {
+        let (account, region, name) = catalog_key(table_name)?;
+        let table = broker.find_any_table(account, &region, &name).await?;
+        Ok(table.map(|table| Self { broker, table }))
     }
 
-    /// Whether the local catalog has the table.
-    pub(crate) fn is_known(self, broker: &Broker) -> bool {
-        self.owner().is_ok_and(|(account, region)| {
-            broker.known_table(account, &region, &self.name()).is_some()
-        })
-    }
-
-    /// The table, which is created if it is not there.
-    pub(crate) async fn make(self, broker: &Broker) -> Result<Arc<Table>, RouteError> {
+    /// Opens a table, and creates it if necessary.
+    #[boxed]
+    pub async fn open_or_create(broker: &'a Broker, table_name: &str) -> Result<Self, RouteError> {
         for _ in 0..ATTEMPTS_MAX {
-            if let Some(table) = self.find(broker).await? {
+            if let Some(table) = Self::open(broker, table_name).await? {
                 return Ok(table);
             }
             match broker
                 .with_admission(Admission::Always)
-                .create_table(self.row()?)
+                .create_table(catalog_row(table_name)?)
                 .await?
             {
-                Ok(table) => return Ok(table),
-                // Another node was faster: its table is found in the next round.
+                Ok(table) => return Ok(Self { broker, table }),
+                // Another node created it first. The next attempt finds it.
                 Err(CatalogRefusal::TableExists) => {}
                 Err(_) => break,
             }
@@ -100,148 +108,155 @@ impl OwnTable {
         Err(RouteError::Unavailable)
     }
 
-    fn name(self) -> String {
-        format!("{MARK}{}", self.0)
-    }
-
-    fn owner(self) -> Result<(AccountId, Region), RouteError> {
-        let region = self.0.parse().map_err(|_| RouteError::Unavailable)?;
-        Ok((AccountId::DEFAULT, region))
-    }
-
-    fn row(self) -> Result<TableRow, RouteError> {
-        let (account, region) = self.owner()?;
-        let part = |name: &str| KeyPart {
-            name: name.to_owned(),
-            r#type: KeyType::String.into(),
-        };
-        Ok(TableRow {
-            account: account.to_string(),
-            region: region.to_string(),
-            name: self.name(),
-            key: Some(KeySchema {
-                hash: Some(part(KIND)),
-                range: Some(part(NAME)),
-            }),
-            on_demand: true,
-            protected: true,
-            ..TableRow::default()
+    /// Whether the local catalog has the table. It sends no request.
+    pub fn exists(broker: &Broker, table_name: &str) -> bool {
+        catalog_key(table_name).is_ok_and(|(account, region, name)| {
+            broker.known_table(account, &region, &name).is_some()
         })
     }
+
+    /// Reads a value.
+    #[boxed]
+    pub async fn get(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
+        let read = ReadItems {
+            reads: vec![ItemRead {
+                table: self.table.row.table,
+                version: self.table.row.config_version,
+                key: encode_item(&key(kind, name)),
+                projection: Vec::new(),
+            }],
+            bytes_max: PAGE_BYTES_MAX,
+        };
+        let tables = std::slice::from_ref(&self.table);
+        let reply = self.broker.read_items(tables, &read).await?;
+        let found = reply.items.into_iter().next();
+        let found = found.filter(|found| !found.item.is_empty());
+        let found = found.map(|found| decode(&found.item)).transpose()?;
+        Ok(found.map(|(_, value)| value))
+    }
+
+    /// Lists up to `max` values of a kind whose names follow `after`. Large values shorten a page, so only an empty
+    /// page marks the end.
+    #[boxed]
+    pub async fn page(
+        &self,
+        kind: &str,
+        after: Option<&str>,
+        max: usize,
+    ) -> Result<Vec<(String, Bytes)>, RouteError> {
+        let range = after.map(|after| RangeCondition {
+            test: RangeTest::Gt.into(),
+            value: AttributeValue::S(after.to_owned()).encode(),
+            high: Bytes::new(),
+        });
+        self.query(kind, range, false, max).await
+    }
+
+    /// Reads the value of a kind whose name sorts last.
+    #[boxed]
+    pub async fn last(&self, kind: &str) -> Result<Option<(String, Bytes)>, RouteError> {
+        Ok(self.query(kind, None, true, 1).await?.into_iter().next())
+    }
+
+    /// The number of values and their total size.
+    #[boxed]
+    pub async fn size(&self) -> Result<TableSizeReply, RouteError> {
+        self.broker.table_size(&self.table).await
+    }
+
+    /// Applies all writes or none. If none, the result describes the first write that was rejected.
+    #[boxed]
+    pub async fn write(&self, writes: Vec<InternalWrite<'a>>) -> Result<PutResult, RouteError> {
+        let (broker, table) = (self.broker, &self.table);
+        let values = writes.iter().filter_map(|write| write.value.as_ref());
+        if values.map(Bytes::len).sum::<usize>() > RESERVE_WRITE_BYTES_MAX {
+            broker.router.check_capacity(table.partition())?;
+        }
+        let writes = WriteItems {
+            writes: writes
+                .into_iter()
+                .map(|write| encode_write(table, write))
+                .collect(),
+            ..WriteItems::default()
+        };
+        let outcome = broker
+            .write_items_unchecked(std::slice::from_ref(table), writes)
+            .await?;
+        let mut statuses = outcome.results.iter().map(|result| result.status());
+        match statuses.find(|status| *status != WriteStatus::Done) {
+            None => Ok(PutResult::Done),
+            Some(WriteStatus::ConditionFailed) => Ok(PutResult::Changed),
+            Some(WriteStatus::ItemTooLarge | WriteStatus::TablesFull) => Ok(PutResult::Full),
+            Some(_) => Err(RouteError::Unavailable),
+        }
+    }
+
+    async fn query(
+        &self,
+        kind: &str,
+        range: Option<RangeCondition>,
+        backward: bool,
+        max: usize,
+    ) -> Result<Vec<(String, Bytes)>, RouteError> {
+        let query = QueryTable {
+            table: self.table.row.table,
+            version: self.table.row.config_version,
+            hash: AttributeValue::S(kind.to_owned()).encode(),
+            range,
+            backward,
+            rows_max: max as u64,
+            bytes_max: PAGE_BYTES_MAX,
+            ..QueryTable::default()
+        };
+        let page = self.broker.query_table(&self.table, &query).await?;
+        page.items.iter().map(|item| decode(item)).collect()
+    }
 }
 
-/// The value of that name, if there is one.
-pub(crate) async fn get(
-    broker: &Broker,
-    table: Arc<Table>,
-    kind: &str,
-    name: &str,
-) -> Result<Option<Bytes>, RouteError> {
-    let read = ReadItems {
-        reads: vec![ItemRead {
-            table: table.row.table,
-            version: table.row.config_version,
-            key: encode_item(&key(kind, name)),
-            projection: Vec::new(),
-        }],
-        bytes_max: PAGE_BYTES_MAX,
+/// Each internal table has a separate region. All tables of a region share a partition, so this makes its placement
+/// independent of other tables.
+fn catalog_key(table_name: &str) -> Result<(AccountId, Region, String), RouteError> {
+    let region = table_name.parse().map_err(|_| RouteError::Unavailable)?;
+    Ok((AccountId::DEFAULT, region, format!("{MARK}{table_name}")))
+}
+
+fn catalog_row(table_name: &str) -> Result<TableRow, RouteError> {
+    let (account, region, name) = catalog_key(table_name)?;
+    let string_key = |name: &str| KeyPart {
+        name: name.to_owned(),
+        r#type: KeyType::String.into(),
     };
-    let reply = broker.read_items(&[table], &read).await?;
-    let found = reply.items.into_iter().next();
-    let found = found.filter(|found| !found.item.is_empty());
-    let found = found.map(|found| decode(&found.item)).transpose()?;
-    Ok(found.map(|(_, value)| value))
+    Ok(TableRow {
+        account: account.to_string(),
+        region: region.to_string(),
+        name,
+        key: Some(KeySchema {
+            hash: Some(string_key(KIND)),
+            range: Some(string_key(NAME)),
+        }),
+        on_demand: true,
+        protected: true,
+        ..TableRow::default()
+    })
 }
 
-/// Up to `max` values of a kind whose names follow `after`, by name; fewer if they are large.
-pub(crate) async fn page(
-    broker: &Broker,
-    table: &Arc<Table>,
-    kind: &str,
-    after: Option<&str>,
-    max: usize,
-) -> Result<Vec<(String, Bytes)>, RouteError> {
-    let behind = |after: &str| RangeCondition {
-        test: RangeTest::Gt.into(),
-        value: AttributeValue::S(after.to_owned()).encode(),
-        high: Bytes::new(),
+fn encode_write(table: &Table, write: InternalWrite<'_>) -> ItemWrite {
+    let key = key(write.kind, write.name);
+    let action = match write.value {
+        None => item_write::Action::Delete(WriteDelete {}),
+        Some(value) => {
+            let mut item = key.clone();
+            item.insert(VALUE.to_owned(), AttributeValue::B(value));
+            item_write::Action::Put(encode_item(&item))
+        }
     };
-    query(broker, table, kind, after.map(behind), false, max).await
-}
-
-/// The value of a kind whose name comes last.
-pub(crate) async fn last(
-    broker: &Broker,
-    table: &Arc<Table>,
-    kind: &str,
-) -> Result<Option<(String, Bytes)>, RouteError> {
-    let found = query(broker, table, kind, None, true, 1).await?;
-    Ok(found.into_iter().next())
-}
-
-async fn query(
-    broker: &Broker,
-    table: &Arc<Table>,
-    kind: &str,
-    range: Option<RangeCondition>,
-    backward: bool,
-    max: usize,
-) -> Result<Vec<(String, Bytes)>, RouteError> {
-    let query = QueryTable {
+    ItemWrite {
         table: table.row.table,
         version: table.row.config_version,
-        hash: AttributeValue::S(kind.to_owned()).encode(),
-        range,
-        backward,
-        rows_max: max as u64,
-        bytes_max: PAGE_BYTES_MAX,
-        ..QueryTable::default()
-    };
-    let page = broker.query_table(table, &query).await?;
-    page.items.iter().map(|item| decode(item)).collect()
-}
-
-/// Makes all changes, or none. If none, returns why the first refused one was refused.
-pub(crate) async fn write(
-    broker: &Broker,
-    table: &Arc<Table>,
-    changes: Vec<Change<'_>>,
-) -> Result<Put, RouteError> {
-    let values = changes.iter().filter_map(|change| change.value.as_ref());
-    if values.map(Bytes::len).sum::<usize>() > RESERVE_WRITE_BYTES_MAX {
-        broker.router.check_capacity(table.partition())?;
-    }
-    let writes = changes.into_iter().map(|change| {
-        let key = key(change.kind, change.name);
-        let action = match change.value {
-            None => item_write::Action::Delete(WriteDelete {}),
-            Some(value) => {
-                let mut item = key.clone();
-                item.insert(VALUE.to_owned(), AttributeValue::B(value));
-                item_write::Action::Put(encode_item(&item))
-            }
-        };
-        ItemWrite {
-            table: table.row.table,
-            version: table.row.config_version,
-            key: encode_item(&key),
-            condition: condition(&change.before),
-            action: Some(action),
-            ..ItemWrite::default()
-        }
-    });
-    let writes = WriteItems {
-        writes: writes.collect(),
-        ..WriteItems::default()
-    };
-    let done = broker.write_items_unchecked(std::slice::from_ref(table), writes);
-    let done = done.await?;
-    let mut refused = done.results.iter().map(|result| result.status());
-    match refused.find(|status| *status != WriteStatus::Done) {
-        None => Ok(Put::Done),
-        Some(WriteStatus::ConditionFailed) => Ok(Put::Changed),
-        Some(WriteStatus::ItemTooLarge | WriteStatus::TablesFull) => Ok(Put::Full),
-        Some(_) => Err(RouteError::Unavailable),
+        key: encode_item(&key),
+        condition: condition(&write.before),
+        action: Some(action),
+        ..ItemWrite::default()
     }
 }
 

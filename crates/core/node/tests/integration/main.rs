@@ -2,7 +2,6 @@
 
 mod caches;
 mod cluster;
-mod outbox;
 mod shelf;
 mod stream_queues;
 mod three_nodes;

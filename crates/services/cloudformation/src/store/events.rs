@@ -1,9 +1,9 @@
 //! The event history of a stack. The running operation appends to it; requests append only while the stack is idle.
 
-use levada_broker::StackWrite;
 use levada_host::Failure;
 use serde::{Deserialize, Serialize};
 
+use super::stack_store::StackWrite;
 use super::stacks::lease_key;
 use super::table::{Group, Store, decode};
 use crate::limits::EVENTS_MAX;

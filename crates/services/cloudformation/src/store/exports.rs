@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_broker::StackWrite;
 use levada_host::stacks::invalid;
 use levada_host::{Caller, Failure};
 use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 
+use super::stack_store::StackWrite;
 use super::table::{Group, Store, decode, encode, unchanged};
 use crate::model::{Stack, StackId};
 use crate::shapes::StackStatus;

@@ -2,6 +2,7 @@
 
 pub(crate) mod events;
 pub(crate) mod exports;
+pub(crate) mod stack_store;
 pub(crate) mod stacks;
 pub(crate) mod table;
 pub(crate) mod usage;

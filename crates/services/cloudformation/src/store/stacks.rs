@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use levada_broker::{Before, RouteError, StackWrite};
+use levada_broker::{Before, RouteError};
 use levada_host::{Caller, Failure};
 use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 
+use super::stack_store::StackWrite;
 use super::table::{Group, Store, decode, encode, unchanged};
 use super::usage::Usage;
 use crate::model::{Blob, Deployment, Instance, Stack, StackId};

@@ -1,12 +1,13 @@
 //! Typed access to the groups of rows in the stack table.
 
 use bytes::Bytes;
-use levada_broker::{Before, PutResult, RouteError, StackStore, StackWrite};
+use levada_broker::{Before, PutResult, RouteError};
 use levada_host::{Caller, Failure, Host};
 use levada_types::{AccountId, boxed};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::stack_store::{StackStore, StackWrite};
 use crate::model::StackId;
 use crate::shapes::ErrorKind;
 

@@ -10,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Before, RouteError, StackWrite, with_write_expiry};
+use levada_broker::{Before, RouteError, with_write_expiry};
 use levada_host::stacks::invalid;
 use levada_host::{Failure, Host, Pending};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::model::{Event, Stack};
 use crate::store::events;
+use crate::store::stack_store::StackWrite;
 use crate::store::stacks::{Lease, lease_key};
 use crate::store::table::{Group, Store, encode};
 

@@ -1,6 +1,6 @@
 //! The building blocks for changing one physical resource.
 
-use levada_broker::{RouteError, StackWrite};
+use levada_broker::RouteError;
 use levada_host::stacks::{Handler, Optional as _, Physical, StackContext, invalid};
 use levada_host::{Failure, random};
 use levada_types::boxed;
@@ -14,6 +14,7 @@ use crate::model::{Event, Instance, STACK_TYPE, digest};
 use crate::registry::is_custom;
 use crate::session::StackSession;
 use crate::shapes::ResourceStatus;
+use crate::store::stack_store::StackWrite;
 use crate::store::table::{Group, decode, encode, unchanged};
 
 const TOKEN_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";

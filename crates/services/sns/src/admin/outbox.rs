@@ -3,11 +3,12 @@
 
 use bytes::Bytes;
 use levada_admin_model::outbox::{Entry, EntryDetails, EntryList};
-use levada_broker::{Broker, outbox_place};
+use levada_broker::Broker;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::deliver::OUTBOX_KEPT;
+use crate::outbox_store::{OutboxStore, outbox_place};
 use levada_host::admin::{PAGE, ViewError};
 
 /// The name prefix of the outbox views.
@@ -50,7 +51,7 @@ fn oldest_ms(broker: &Broker) -> u64 {
 async fn list(broker: &Broker, request: &Request) -> Result<EntryList, ViewError> {
     let since = outbox_place(request.since_ms.unwrap_or(0).max(oldest_ms(broker)));
     let after = request.after.clone().unwrap_or_default().max(since);
-    let lines = broker.outbox_lines(&after, PAGE).await?;
+    let lines = OutboxStore(broker).lines(&after, PAGE).await?;
     let entries = lines.iter().map(|line| read(&line.about));
     Ok(EntryList {
         at_ms: broker.now_ms(),
@@ -64,12 +65,12 @@ async fn show(broker: &Broker, id: Option<&str>) -> Result<EntryDetails, ViewErr
     let id = match id {
         Some(id) => id.to_ascii_lowercase(),
         None => {
-            let last = broker.outbox_last().await?;
+            let last = OutboxStore(broker).last().await?;
             let last = last.ok_or_else(|| ViewError::Unknown("the outbox is empty".to_owned()))?;
             read(&last.about)?.id
         }
     };
-    let found = broker.outbox_get(&id).await?;
+    let found = OutboxStore(broker).get(&id).await?;
     let found = found
         .map(|(about, text)| Ok::<_, ViewError>((read(&about)?, text)))
         .transpose()?;

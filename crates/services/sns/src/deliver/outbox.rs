@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::outbox_store::{OutboxEntry, OutboxStore, outbox_id};
 use crate::transport::{Outbound, PushText};
 use bytes::Bytes;
 use levada_admin_model::outbox::Entry;
-use levada_broker::{Broker, OutboxEntry, RouteError, outbox_id};
+use levada_broker::{Broker, RouteError};
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tracing::{debug, warn};
@@ -84,12 +85,12 @@ impl Outbox {
         let now = Duration::from_millis(self.broker.now_ms());
         let entry = entry(entry_info, outbound, not_sent, now);
         let turn = self.turn.acquire().await;
-        if !self.broker.outbox_has_room().await? {
+        if !OutboxStore(&self.broker).has_room().await? {
             let before = now.saturating_sub(KEPT);
-            self.broker.outbox_make_room(millis(before)).await?;
+            OutboxStore(&self.broker).make_room(millis(before)).await?;
         }
         drop(turn);
-        self.broker.outbox_put(&entry).await
+        OutboxStore(&self.broker).put(&entry).await
     }
 
     /// Logs once for each reason that messages are not sent.
@@ -107,7 +108,7 @@ impl Outbox {
     pub(super) async fn expire(self) {
         loop {
             let before = Duration::from_millis(self.broker.now_ms()).saturating_sub(KEPT);
-            if let Err(error) = self.broker.outbox_make_room(millis(before)).await {
+            if let Err(error) = OutboxStore(&self.broker).make_room(millis(before)).await {
                 debug!(%error, "failed to delete expired outbox entries; retrying later");
             }
             tokio::time::sleep(EXPIRE_EVERY).await;

@@ -4,17 +4,11 @@
 //! items is limited. One command writes all of them or none, under names that follow from the entry's id: an entry that
 //! is put again, as after a lost answer, is there once. The outbox is bounded: the oldest entries make room.
 
-use std::sync::Arc;
-
 use bytes::{Bytes, BytesMut};
-use levada_router::RouteError;
+use levada_broker::{Before, Broker, InternalTable, InternalWrite, PutResult, RouteError};
 use levada_types::boxed;
 
-use crate::broker::Broker;
-use crate::internal_tables::table::{self as own, Before, Change, OwnTable, Put};
-use crate::model::Table;
-
-const OUTBOX: OwnTable = OwnTable("outbox");
+const TABLE_NAME: &str = "outbox";
 /// Limit of entries that are kept.
 const ENTRIES_MAX: u64 = 10_000;
 /// Limit of bytes that are kept, lines and texts: each copy of the partition has them in memory.
@@ -34,33 +28,33 @@ const DROPPED_MAX: usize = 100;
 
 /// An entry of the outbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutboxEntry {
+pub(crate) struct OutboxEntry {
     /// Its id.
-    pub id: u64,
+    pub(crate) id: u64,
     /// When it was put there, in milliseconds since the epoch.
-    pub at_ms: u64,
+    pub(crate) at_ms: u64,
     /// Its summary for lists; some hundred bytes.
-    pub about: Bytes,
+    pub(crate) about: Bytes,
     /// Its full text.
-    pub text: Bytes,
+    pub(crate) text: Bytes,
 }
 
 /// An entry in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutboxLine {
+pub(crate) struct OutboxLine {
     /// Its place in the order: the next page of a list begins behind it.
-    pub place: String,
+    pub(crate) place: String,
     /// The entry's summary.
-    pub about: Bytes,
+    pub(crate) about: Bytes,
 }
 
 /// An entry's id as text.
-pub fn outbox_id(id: u64) -> String {
+pub(crate) fn outbox_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
 /// The place before every entry of that time or later.
-pub fn outbox_place(at_ms: u64) -> String {
+pub(crate) fn outbox_place(at_ms: u64) -> String {
     format!("{at_ms:015}")
 }
 
@@ -90,11 +84,14 @@ impl LineName {
     }
 }
 
-impl Broker {
+/// The internal table that stores the outbox.
+pub(crate) struct OutboxStore<'a>(pub(crate) &'a Broker);
+
+impl OutboxStore<'_> {
     /// Adds an entry. One that is there already stays as it is.
     #[boxed]
-    pub async fn outbox_put(&self, entry: &OutboxEntry) -> Result<(), RouteError> {
-        let table = OUTBOX.make(self).await?;
+    pub(crate) async fn put(&self, entry: &OutboxEntry) -> Result<(), RouteError> {
+        let table = InternalTable::open_or_create(self.0, TABLE_NAME).await?;
         let id = outbox_id(entry.id);
         let texts = entry.text.chunks(PIECE_BYTES_MAX);
         let mut pieces = vec![entry.about.clone()];
@@ -109,7 +106,7 @@ impl Broker {
         };
         let (line, names) = (line.written(), (0..pieces.len()).map(piece_name));
         let names: Vec<String> = names.collect();
-        let put = |kind, name, value| Change {
+        let put = |kind, name, value| InternalWrite {
             kind,
             name,
             value: Some(value),
@@ -118,23 +115,23 @@ impl Broker {
         let mut changes = vec![put(LINES, line.as_str(), entry.about.clone())];
         let pieces = names.iter().zip(pieces);
         changes.extend(pieces.map(|(name, piece)| put(id.as_str(), name.as_str(), piece)));
-        match own::write(self, &table, changes).await? {
-            Put::Done | Put::Changed => Ok(()),
-            Put::Full => Err(RouteError::Overloaded),
+        match table.write(changes).await? {
+            PutResult::Done | PutResult::Changed => Ok(()),
+            PutResult::Full => Err(RouteError::Overloaded),
         }
     }
 
     /// Up to `max` lines behind a place, in order; empty only if there are none.
     #[boxed]
-    pub async fn outbox_lines(
+    pub(crate) async fn lines(
         &self,
         after: &str,
         max: usize,
     ) -> Result<Vec<OutboxLine>, RouteError> {
-        let Some(table) = OUTBOX.find(self).await? else {
+        let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(Vec::new());
         };
-        let lines = own::page(self, &table, LINES, Some(after), max).await?;
+        let lines = table.page(LINES, Some(after), max).await?;
         let lines = lines
             .into_iter()
             .map(|(place, about)| OutboxLine { place, about });
@@ -143,31 +140,31 @@ impl Broker {
 
     /// The newest line.
     #[boxed]
-    pub async fn outbox_last(&self) -> Result<Option<OutboxLine>, RouteError> {
-        let Some(table) = OUTBOX.find(self).await? else {
+    pub(crate) async fn last(&self) -> Result<Option<OutboxLine>, RouteError> {
+        let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(None);
         };
-        let last = own::last(self, &table, LINES).await?;
+        let last = table.last(LINES).await?;
         Ok(last.map(|(place, about)| OutboxLine { place, about }))
     }
 
     /// An entry's summary and its text.
     #[boxed]
-    pub async fn outbox_get(&self, id: &str) -> Result<Option<(Bytes, Bytes)>, RouteError> {
+    pub(crate) async fn get(&self, id: &str) -> Result<Option<(Bytes, Bytes)>, RouteError> {
         // The kind of the lines is no entry's id.
         if id == LINES {
             return Ok(None);
         }
-        let Some(table) = OUTBOX.find(self).await? else {
+        let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(None);
         };
-        let Some(about) = own::get(self, Arc::clone(&table), id, &piece_name(0)).await? else {
+        let Some(about) = table.get(id, &piece_name(0)).await? else {
             return Ok(None);
         };
         let mut text = BytesMut::new();
         let mut after = piece_name(0);
         loop {
-            let pieces = own::page(self, &table, id, Some(&after), PIECES_READ).await?;
+            let pieces = table.page(id, Some(&after), PIECES_READ).await?;
             let Some((last, _)) = pieces.last() else {
                 return Ok(Some((about, text.freeze())));
             };
@@ -180,13 +177,13 @@ impl Broker {
 
     /// Removes entries older than `before_ms`, and if the outbox is full the oldest ones besides.
     #[boxed]
-    pub async fn outbox_make_room(&self, before_ms: u64) -> Result<(), RouteError> {
-        let Some(table) = OUTBOX.find(self).await? else {
+    pub(crate) async fn make_room(&self, before_ms: u64) -> Result<(), RouteError> {
+        let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(());
         };
-        let mut is_full = self.holds(&table, ENTRIES_MAX, BYTES_MAX).await?;
+        let mut is_full = Self::holds(&table, ENTRIES_MAX, BYTES_MAX).await?;
         loop {
-            let lines = own::page(self, &table, LINES, None, DROPPED_MAX).await?;
+            let lines = table.page(LINES, None, DROPPED_MAX).await?;
             let is_over = |name: &LineName| is_full || name.at_ms < before_ms;
             let lines = lines.iter().map(|(name, _)| name.as_str());
             let over: Vec<(&str, LineName)> = lines
@@ -195,10 +192,10 @@ impl Broker {
             if over.is_empty() {
                 return Ok(());
             }
-            self.drop_entries(&table, &over).await?;
+            Self::drop_entries(&table, &over).await?;
             if is_full {
                 let kept = |max: u64| max - max / FREED_DIVISOR;
-                let holds = self.holds(&table, kept(ENTRIES_MAX), kept(BYTES_MAX));
+                let holds = Self::holds(&table, kept(ENTRIES_MAX), kept(BYTES_MAX));
                 is_full = holds.await?;
             }
         }
@@ -206,27 +203,30 @@ impl Broker {
 
     /// Whether there is room for another entry.
     #[boxed]
-    pub async fn outbox_has_room(&self) -> Result<bool, RouteError> {
-        match OUTBOX.find(self).await? {
-            Some(table) => Ok(!self.holds(&table, ENTRIES_MAX, BYTES_MAX).await?),
+    pub(crate) async fn has_room(&self) -> Result<bool, RouteError> {
+        match InternalTable::open(self.0, TABLE_NAME).await? {
+            Some(table) => Ok(!Self::holds(&table, ENTRIES_MAX, BYTES_MAX).await?),
             None => Ok(true),
         }
     }
 
     /// Whether it holds at least so many entries or bytes.
-    async fn holds(&self, table: &Table, entries: u64, bytes: u64) -> Result<bool, RouteError> {
-        let size = self.table_size(table).await?;
+    async fn holds(
+        table: &InternalTable<'_>,
+        entries: u64,
+        bytes: u64,
+    ) -> Result<bool, RouteError> {
+        let size = table.size().await?;
         Ok(size.items >= entries * ROWS_MIN || size.bytes >= bytes)
     }
 
     async fn drop_entries(
-        &self,
-        table: &Arc<Table>,
+        table: &InternalTable<'_>,
         entries: &[(&str, LineName)],
     ) -> Result<(), RouteError> {
         let pieces = entries.iter().map(|(_, name)| name.pieces).max();
         let names: Vec<String> = (0..pieces.unwrap_or(0)).map(piece_name).collect();
-        let take = |kind, name| Change {
+        let take = |kind, name| InternalWrite {
             kind,
             name,
             value: None,
@@ -237,30 +237,9 @@ impl Broker {
             let pieces = pieces.map(|piece| take(entry.id.as_str(), piece.as_str()));
             std::iter::once(take(LINES, *line)).chain(pieces)
         });
-        own::write(self, table, changes.collect()).await.map(drop)
+        table.write(changes.collect()).await.map(drop)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_stand_in_the_order_of_their_coming() {
-        let name = |at_ms: u64, id: u64| {
-            let id = outbox_id(id);
-            LineName {
-                at_ms,
-                id,
-                pieces: 2,
-            }
-            .written()
-        };
-        let (early, late) = (name(999, 9), name(1_766_000_000_000, 1));
-        assert!(early < late);
-        assert!(outbox_place(999) < early && early < outbox_place(1_000));
-        let read = LineName::read(&late).unwrap();
-        assert_eq!((read.at_ms, read.pieces), (1_766_000_000_000, 2));
-        assert_eq!(read.id, outbox_id(1));
-    }
-}
+mod tests;

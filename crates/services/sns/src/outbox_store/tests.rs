@@ -1,0 +1,104 @@
+//! The outbox on one node: entries are there once, in order and whole, and the oldest make room.
+
+use std::time::Duration;
+
+use levada_node::{Node, NodeOptions};
+
+use super::*;
+
+const KIB: usize = 1024;
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+fn entry(id: u64, at_ms: u64, text: Vec<u8>) -> OutboxEntry {
+    OutboxEntry {
+        id,
+        at_ms,
+        about: Bytes::from(format!("line {id}")),
+        text: text.into(),
+    }
+}
+
+async fn lines(store: &OutboxStore<'_>) -> Vec<String> {
+    let (mut all, mut after) = (Vec::new(), outbox_place(0));
+    loop {
+        let page = store.lines(&after, 7).await.expect("a leader");
+        let Some(last) = page.last() else { return all };
+        after.clone_from(&last.place);
+        let said = page.iter().map(|line| String::from_utf8_lossy(&line.about));
+        all.extend(said.map(String::from));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_are_kept_once_and_within_bounds() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = Node::start(NodeOptions::alone(dir.path(), 2))
+        .await
+        .expect("the node starts");
+    let ready = tokio::time::timeout(START_TIMEOUT, node.wait_ready()).await;
+    assert!(ready.is_ok(), "the node is not ready: {:#?}", node.status());
+    let broker = node.broker();
+    let store = OutboxStore(&broker);
+    let put = async |entry: OutboxEntry| store.put(&entry).await.expect("a leader");
+    let get = async |id: u64| store.get(&outbox_id(id)).await.expect("a leader");
+
+    // Before its table exists.
+    assert!(lines(&store).await.is_empty());
+    assert_eq!((store.last().await, get(1).await), (Ok(None), None));
+    store.make_room(9).await.expect("nothing to do");
+
+    // A text in several pieces, an empty one, and an entry that is put again.
+    let long: Vec<u8> = (0..700 * KIB).map(|n| (n % 251) as u8).collect();
+    put(entry(1, 20, long.clone())).await;
+    put(entry(2, 10, Vec::new())).await;
+    put(entry(1, 30, b"again".to_vec())).await;
+    assert_eq!(lines(&store).await, ["line 2", "line 1"]);
+    let last = store.last().await.expect("a leader");
+    assert_eq!(last.expect("a line").about, "line 1");
+    let (about, text) = get(1).await.expect("an entry");
+    assert!(about == "line 1" && text == long);
+    assert_eq!(get(2).await, Some(("line 2".into(), Bytes::new())));
+    assert_eq!(get(3).await, None);
+    assert_eq!(store.get("lines").await, Ok(None));
+
+    // Old entries are removed with their pieces.
+    store.make_room(20).await.expect("a leader");
+    assert_eq!(
+        (lines(&store).await, get(2).await),
+        (vec!["line 1".to_owned()], None)
+    );
+
+    // 50 MiB go in: the newest stay.
+    let full = 200;
+    for id in 10..10 + full {
+        if !store.has_room().await.expect("a leader") {
+            store.make_room(0).await.expect("a leader");
+            assert!(store.has_room().await.expect("a leader"));
+        }
+        put(entry(id, 100 + id, vec![7; 256 * KIB])).await;
+    }
+    let kept = lines(&store).await;
+    assert!((50..130).contains(&kept.len()), "{} are kept", kept.len());
+    let newest: Vec<String> = (10..10 + full).map(|id| format!("line {id}")).collect();
+    assert!(newest.ends_with(&kept), "{kept:?}");
+    node.shutdown().await;
+}
+
+#[test]
+fn lines_stand_in_the_order_of_their_coming() {
+    let name = |at_ms: u64, id: u64| {
+        let id = outbox_id(id);
+        LineName {
+            at_ms,
+            id,
+            pieces: 2,
+        }
+        .written()
+    };
+    let (early, late) = (name(999, 9), name(1_766_000_000_000, 1));
+    assert!(early < late);
+    assert!(outbox_place(999) < early && early < outbox_place(1_000));
+    let read = LineName::read(&late).unwrap();
+    assert_eq!((read.at_ms, read.pieces), (1_766_000_000_000, 2));
+    assert_eq!(read.id, outbox_id(1));
+}

@@ -1,15 +1,15 @@
 //! The handle on queues, streams, tables and topics that the gateway uses.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use levada_router::{RouteError, Router, Supervisor};
 use levada_types::boxed;
 use levada_types::clock::Clock;
 
-use crate::state::State;
 use crate::state::metadata_quota::Admission;
 use crate::state::metric_samples::{Counted, CountedOf, Samples};
 use crate::state::shutdown::Shutdown;
+use crate::state::{ArrivalObserver, State};
 
 /// A node's access to queues, streams, tables and topics; cheap to clone.
 #[derive(Clone)]
@@ -95,6 +95,11 @@ impl Broker {
     pub fn clock(&self) -> Clock {
         let clock = self.router.replicas().clock().clone();
         Clock::new(move || clock.now_or_wall())
+    }
+
+    /// Sets the observer of arrivals. Only the first call has an effect.
+    pub fn set_arrival_observer(&self, observer: Weak<dyn ArrivalObserver>) {
+        let _ = self.state.arrival_observer.set(observer);
     }
 
     /// Takes out what was counted since it was last taken.

@@ -1,6 +1,6 @@
 //! Collects the broker's background tasks and handlers of peer requests.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use levada_engine::Arrival;
 use levada_replica::Group;
@@ -9,7 +9,7 @@ use levada_types::{PartitionId, QueueId};
 
 use crate::resources::dropped_records;
 use crate::state::State;
-use crate::{peers, queues, resources, scrub, streams, tables, tiering, traces};
+use crate::{peers, queues, resources, scrub, streams, tables, tiering};
 
 impl State {
     /// What every node runs for queues, streams, tables and topics.
@@ -21,7 +21,6 @@ impl State {
         tiering::add_duties(&mut duties, self);
         scrub::add_duties(&mut duties, self);
         peers::add_duties(&mut duties, self);
-        traces::add_duties(&mut duties, self);
         resources::add_duties(&mut duties, self);
         duties.watchers.push(self.clone());
         duties
@@ -43,8 +42,8 @@ impl Watcher for State {
     }
 
     fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]) {
-        if let Some(history) = self.trace_history() {
-            history.arrived(partition, arrivals);
+        if let Some(observer) = self.arrival_observer.get().and_then(Weak::upgrade) {
+            observer.arrived(partition, arrivals);
         }
     }
 

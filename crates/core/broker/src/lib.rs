@@ -34,7 +34,6 @@ mod streams;
 mod tables;
 mod tiering;
 mod topics;
-mod traces;
 
 pub use broker::Broker;
 pub use catalog::{
@@ -61,14 +60,14 @@ pub use resources::dropped_records::{
 pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
 pub use state::metadata_quota::Admission;
 pub use state::metric_samples::{Counted, CountedOf, DeliveredTo, Samples};
-pub use state::peer_handlers::{Channel, HomeAnswer, HomeKind, Listener};
+pub use state::peer_handlers::{Channel, HomeAnswer, HomeKind, Listener, QueryHandler, QueryKind};
 pub use state::queues::delivery_failures::DeliveryFailure;
 pub use state::shutdown::{Shutdown, WorkGuard};
 pub use state::streams::subscriptions::{SubscriptionKey, SubscriptionRefused};
 pub use state::streams::watches::{ShardEnd, StreamView};
 pub use state::topics::subscribers::{Audience, Subscription};
 pub use state::usage::StoredBytes;
-pub use state::{State, TraceHistory};
+pub use state::{ArrivalObserver, State};
 pub use streams::{
     Letters, Put, Resharding, ShardEnds, ShardRead, StreamCounts, StreamQueue, StreamReceipt,
     StreamRecord, StreamWatch, keep_streams,

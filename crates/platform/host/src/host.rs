@@ -156,7 +156,7 @@ impl Host {
             services,
             handle: handle.clone(),
         });
-        host.broker.set_trace_history(host.handle());
+        host.register_trace_history();
         for service in &host.services {
             service.start(&host);
         }

@@ -16,12 +16,11 @@ pub(crate) mod usage;
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use bytes::Bytes;
 use levada_engine::Arrival;
 use levada_types::PartitionId;
 
 use self::metric_samples::Counts;
-use self::peer_handlers::{Homes, Listeners};
+use self::peer_handlers::{Homes, Listeners, QueryHandlers};
 use self::row_cache::{Cached, OwnedName};
 use self::shutdown::Shutdown;
 use self::usage::LocalUsage;
@@ -39,23 +38,16 @@ pub struct State {
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<Homes>,
     pub(crate) listeners: Listeners,
+    pub(crate) query_handlers: QueryHandlers,
     pub(crate) counts: Counts,
-    pub(crate) trace_history: OnceLock<Weak<dyn TraceHistory>>,
+    pub(crate) arrival_observer: OnceLock<Weak<dyn ArrivalObserver>>,
     pub(crate) metadata: metadata_quota::State,
     pub(crate) shutdown: Shutdown,
     pub(crate) usage: Arc<LocalUsage>,
 }
 
-/// The history of traced messages on one node.
-pub trait TraceHistory: Send + Sync {
-    /// Records arrivals in a partition that this node leads.
+/// Is notified when traced messages arrive in a queue.
+pub trait ArrivalObserver: Send + Sync {
+    /// Reports arrivals in a partition that this node leads.
     fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]);
-    /// Executes an encoded query. `None` if it is malformed.
-    fn search(&self, query: Bytes) -> Option<Bytes>;
-}
-
-impl State {
-    pub(crate) fn trace_history(&self) -> Option<Arc<dyn TraceHistory>> {
-        self.trace_history.get()?.upgrade()
-    }
 }

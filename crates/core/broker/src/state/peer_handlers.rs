@@ -71,3 +71,43 @@ impl Listeners {
         let _ = self.0[channel as usize].set(listener);
     }
 }
+
+/// The subject of a query to one member.
+#[derive(Clone, Copy, Debug)]
+pub enum QueryKind {
+    /// The history of traced messages.
+    Traces,
+}
+
+impl QueryKind {
+    pub(crate) const ALL: [Self; 1] = [Self::Traces];
+
+    pub(crate) const fn method(self) -> u32 {
+        match self {
+            Self::Traces => method::SEARCH_TRACES,
+        }
+    }
+
+    /// The error for a query that has no handler, or whose handler fails.
+    pub(crate) const fn error_message(self) -> &'static str {
+        match self {
+            Self::Traces => "the message history is unavailable",
+        }
+    }
+}
+
+/// Executes an encoded query. Returns `None` if it fails.
+pub type QueryHandler = Box<dyn Fn(Bytes) -> Option<Bytes> + Send + Sync>;
+
+#[derive(Default)]
+pub(crate) struct QueryHandlers([OnceLock<QueryHandler>; QueryKind::ALL.len()]);
+
+impl QueryHandlers {
+    pub(crate) fn set(&self, kind: QueryKind, handler: QueryHandler) {
+        let _ = self.0[kind as usize].set(handler);
+    }
+
+    pub(crate) fn call(&self, kind: QueryKind, query: Bytes) -> Option<Bytes> {
+        self.0[kind as usize].get()?(query)
+    }
+}

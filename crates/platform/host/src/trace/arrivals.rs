@@ -1,19 +1,16 @@
-//! Records the steps that the core reports, and serves the searches of peers.
+//! Records the steps that the core reports.
 
-use bytes::Bytes;
 use levada_admin_model::trace::StepKind;
-use levada_broker::TraceHistory;
+use levada_broker::ArrivalObserver;
 use levada_engine::{Arrival, ArrivalCause};
 use levada_types::PartitionId;
 use levada_wire::message::Uuid;
-use prost::Message as _;
 
-use super::query::Query;
 use super::step::{Location, Span};
 use super::tracer::subscription_target;
 use crate::host::Host;
 
-impl TraceHistory for Host {
+impl ArrivalObserver for Host {
     fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]) {
         // A restarted node applies old log entries again.
         let started_ms = self.tracer.started_ms();
@@ -23,15 +20,6 @@ impl TraceHistory for Host {
         {
             self.record_arrival(partition, arrival);
         }
-    }
-
-    fn search(&self, query: Bytes) -> Option<Bytes> {
-        Some(
-            self.tracer
-                .search(&Query::decode(query).ok()?)
-                .encode_to_vec()
-                .into(),
-        )
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use levada_admin_model::node_names::NodeNames;
 use levada_broker::Broker;
-use levada_host::trace::{Found, Query};
+use levada_host::trace::{Found, Query, search_member};
 use levada_types::{AccountId, NodeId};
 use prost::Message as _;
 
@@ -58,7 +58,8 @@ impl<'a> Members<'a> {
         let mut requests = Vec::new();
         for member in self.all.iter_mut().filter(|member| !member.has_failed) {
             let node = member.node;
-            requests.push(async move { (member, broker.search_traces(node, query.clone()).await) });
+            requests
+                .push(async move { (member, search_member(broker, node, query.clone()).await) });
         }
         let mut responses = Vec::new();
         for (member, response) in join_all(requests).await {

@@ -31,8 +31,8 @@ pub(super) async fn call(
         epoch: shard.epoch(),
         issued_ms: cx.host.now_ms(),
     };
-    let cipher = cx.seal();
+    let signer = cx.seal();
     Ok(GetShardIteratorResponse {
-        shard_iterator: iterator.seal(&cipher),
+        shard_iterator: iterator.seal(&signer),
     })
 }

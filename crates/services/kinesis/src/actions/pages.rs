@@ -38,8 +38,8 @@ pub(super) fn token(cx: &Context<'_>, kind: Kind, numbers: &[u64], text: &str) -
         .iter()
         .for_each(|n| fields.extend_from_slice(&n.to_be_bytes()));
     fields.extend_from_slice(text.as_bytes());
-    let cipher = cx.seal();
-    cipher.seal(kind, &fields)
+    let signer = cx.seal();
+    signer.seal(kind, &fields)
 }
 
 /// The `N` numbers and the text of a page token, unless it is invalid, of another kind or expired.

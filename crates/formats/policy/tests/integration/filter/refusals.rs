@@ -392,7 +392,7 @@ fn policies_over_the_limits_are_rejected() {
 /// Recorded: 152 and 160 are too much, 150 is not.
 #[test]
 fn or_policies_over_150_combinations_are_rejected() {
-    let refused = |text: &str, scope| FilterPolicy::parse(text, scope).err();
+    let error_of = |text: &str, scope| FilterPolicy::parse(text, scope).err();
     let flat = |source: &str, names: &str, spaces: &str| {
         format!(
             r#"{{"source":{source},"$or":[{{"metricName":{names}}},{{"metricType":["1","2","3","4"],
@@ -405,7 +405,7 @@ fn or_policies_over_150_combinations_are_rejected() {
         "[1,2,3,4]",
     );
     assert_eq!(
-        refused(&over, FilterScope::MessageAttributes),
+        error_of(&over, FilterScope::MessageAttributes),
         Some(FilterError::TooComplex)
     );
     let just = flat(
@@ -413,11 +413,11 @@ fn or_policies_over_150_combinations_are_rejected() {
         r#"["1","2","3","4","5","6"]"#,
         "[1,2,3,4,5,6,7]",
     );
-    assert_eq!(refused(&just, FilterScope::MessageAttributes), None);
+    assert_eq!(error_of(&just, FilterScope::MessageAttributes), None);
     let nested = r#"{"$or":[{"metricName":["1","2","3"]},{"namespace":["1","2"]}],
         "detail":{"scope":["1","2"],"$or":[{"source":["1"]},{"type":["1","2","3"]}]}}"#;
     assert_eq!(
-        refused(nested, FilterScope::MessageBody),
+        error_of(nested, FilterScope::MessageBody),
         Some(FilterError::TooComplex)
     );
 }
@@ -433,14 +433,14 @@ fn wildcards_over_the_complexity_limit_are_rejected() {
             .collect();
         format!("{{\"key\":[{}]}}", all.join(","))
     };
-    let refused = |text: &str| FilterPolicy::parse(text, FilterScope::MessageBody).err();
-    assert_eq!(refused(&patterns("*", 10)), None);
-    assert_eq!(refused(&patterns("*", 11)), Some(FilterError::TooComplex));
-    assert_eq!(refused(&patterns("*x*", 4)), None);
-    assert_eq!(refused(&patterns("*x*", 5)), Some(FilterError::TooComplex));
-    assert_eq!(refused(&patterns("*x*y*", 1)), None);
+    let error_of = |text: &str| FilterPolicy::parse(text, FilterScope::MessageBody).err();
+    assert_eq!(error_of(&patterns("*", 10)), None);
+    assert_eq!(error_of(&patterns("*", 11)), Some(FilterError::TooComplex));
+    assert_eq!(error_of(&patterns("*x*", 4)), None);
+    assert_eq!(error_of(&patterns("*x*", 5)), Some(FilterError::TooComplex));
+    assert_eq!(error_of(&patterns("*x*y*", 1)), None);
     assert_eq!(
-        refused(&patterns("*x*y*z*", 1)),
+        error_of(&patterns("*x*y*z*", 1)),
         Some(FilterError::TooComplex)
     );
 }

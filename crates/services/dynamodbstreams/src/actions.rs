@@ -193,7 +193,8 @@ fn iterator(cx: Context<'_>, stream: &TableStream, position: u64) -> String {
         .map(u64::to_be_bytes)
         .concat();
     fields.extend(stream.arn().bytes());
-    cx.host.seal().seal(Kind::TableShardIterator, &fields)
+    let signer = cx.host.seal();
+    signer.seal(Kind::TableShardIterator, &fields)
 }
 
 /// Checks that the request has exactly the members that its iterator type requires.

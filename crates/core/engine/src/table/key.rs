@@ -81,8 +81,8 @@ pub(super) fn attributes<'a>(
     item: &Item,
     schemas: impl IntoIterator<Item = &'a KeySchema>,
 ) -> Item {
-    let parts = schemas.into_iter().flat_map(parts);
-    let found = parts.filter_map(|part| item.get_key_value(&part.name));
+    let keys = schemas.into_iter().flat_map(parts);
+    let found = keys.filter_map(|part| item.get_key_value(&part.name));
     found
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect()

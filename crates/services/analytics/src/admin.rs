@@ -1,4 +1,4 @@
-//! Applications on streams: what they do, how far they are behind, what keeps them from it, and where their results are.
+//! Admin operations on Flink applications: their status, lag, last error and output streams.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use crate::engine::Engine;
 use crate::model::{Application, ApplicationKey, Outcome};
 use crate::shapes::ApplicationStatus;
 
-/// How long Flink may take to say how far applications are behind. What it does not say in time is left out.
+/// Timeout for querying Flink for an application's lag. After a timeout, the lag is omitted.
 const LAG_WAIT_MAX: Duration = Duration::from_millis(1_500);
-/// Applications of a page whose lag is asked for.
+/// Maximum number of applications per page whose lag is queried.
 const LAGS_MAX: usize = 50;
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
@@ -32,7 +32,7 @@ pub(crate) async fn call(call: AdminCall<'_>, engine: Option<&Engine>) -> AdminR
     }
 }
 
-/// A page of applications.
+/// Returns a page of applications.
 async fn list(scope: &Scope, engine: Option<&Engine>, request: &Request) -> Value {
     let after = request.after.as_deref();
     let rows = Application::list(&scope.broker, scope.account, &scope.region).into_iter();
@@ -54,7 +54,7 @@ async fn list(scope: &Scope, engine: Option<&Engine>, request: &Request) -> Valu
     })
 }
 
-/// One application.
+/// Returns the details of one application.
 async fn show(scope: &Scope, engine: Option<&Engine>, name: &str) -> Result<Value, ViewError> {
     let key = ApplicationKey {
         account: scope.account,

@@ -134,7 +134,7 @@ impl Application {
     pub(crate) fn update(&mut self, now_ms: u64) -> Transition<String> {
         self.require_status(&[Status::Ready, Status::Running])?;
         if self.status == Status::Running {
-            // First, because the snapshot belongs to the version that is running.
+            // Stop before incrementing the version, because the snapshot belongs to the running version.
             self.stop_with_savepoint(now_ms)?;
         }
         let before = self.version;
@@ -188,7 +188,7 @@ impl Application {
         self.run = Some(Run::new(from, allows_non_restored_state, now_ms));
     }
 
-    /// Flink lost the job while it was being stopped. Its last checkpoint takes the place of the savepoint.
+    /// Handles a job that Flink lost while it was stopping. Its last checkpoint is used instead of the savepoint.
     pub(crate) fn lost_while_stopping(&mut self, now_ms: u64) {
         if self.status != Status::Updating {
             let reason = "Flink lost the job before a snapshot was written; the next start resumes from its last checkpoint";
@@ -234,7 +234,7 @@ impl Application {
                 snapshot.status = SnapshotStatus::Failed;
             }
         }
-        // A run that skipped checkpoints and never started has only guessed its path.
+        // If a run skipped checkpoints and never started, its restore path is only a guess.
         let run = self
             .run
             .take()

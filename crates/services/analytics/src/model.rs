@@ -130,7 +130,7 @@ pub(crate) struct Run {
     pub(crate) from: Option<String>,
     #[serde(default, rename = "drops_state")]
     pub(crate) allows_non_restored_state: bool,
-    /// When a node last began to submit the job.
+    /// When a node last started to submit the job.
     #[serde(default, rename = "given_ms")]
     pub(crate) submitted_ms: Option<u64>,
     /// Whether all tasks have been seen running.
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_checkpoint_falls_forward_to_the_next() {
+    fn missing_checkpoint_retries_with_the_next_checkpoint() {
         let reason = "Cannot find checkpoint or savepoint file/directory 'file:/a/chk-6' on file system 'file'.";
         let run = Run::new(Some("file:/a/chk-6".to_owned()), false, 1);
         let next = run.after_lost_checkpoint(reason, 2).unwrap();

@@ -33,7 +33,7 @@ pub(crate) fn fill(script: &str, properties: &Properties) -> Result<String, Stri
             .split_once('.')
             .and_then(|(group, key)| properties.get(group)?.get(key));
         let Some(value) = value else {
-            // The name is not quoted: whoever reads the error may not be allowed to read the script.
+            // The error omits the name, because its reader may not be allowed to read the script.
             let line = script[..script.len() - after.len()].lines().count();
             return Err(format!(
                 "line {line}: a placeholder does not match any application property: expected ${{PropertyGroupId.key}}"

@@ -16,7 +16,7 @@ pub(crate) const PARAMETER_BYTES_MAX: usize = 4_096;
 pub(crate) const DESCRIPTION_BYTES_MAX: usize = 1_024;
 /// Bytes of a custom resource's response. Source: "CloudFormation quotas".
 pub(crate) const RESPONSE_BYTES_MAX: usize = 4_096;
-/// Stacks of an account, in all regions. AWS allows as many per region.
+/// Stacks of an account, across all regions. AWS applies the same limit per region.
 pub(crate) const STACKS_MAX: usize = 2_000;
 /// Nesting depth of a template, which limits recursion.
 pub(crate) const DEPTH_MAX: usize = 64;
@@ -36,7 +36,7 @@ pub(crate) const EVENTS_MAX: u64 = 5_000;
 pub(crate) const DELETED_STACKS_MAX: usize = 100;
 /// Estimated bytes of an account's templates, resources and events. All accounts share one table of 512 MiB.
 pub(crate) const ACCOUNT_BYTES_MAX: usize = 128 * 1024 * 1024;
-/// Requests with a template that a node handles at a time. Further ones wait.
+/// Concurrent requests with a template per node. Further requests wait.
 pub(crate) const TEMPLATE_REQUESTS_MAX: usize = 4;
 /// Nested stacks that one operation can create, on all levels together. It bounds the work of a recursive template.
 pub(crate) const NESTED_STACKS_MAX: usize = 200;

@@ -140,7 +140,7 @@ impl Stack {
         self.status != StackStatus::ReviewInProgress && self.status.name().ends_with("_IN_PROGRESS")
     }
 
-    /// The dialect of its next deployment.
+    /// The template dialect for the stack's next deployment.
     pub(crate) fn dialect(&self) -> Dialect {
         if self.operation.number == 0 {
             Dialect::Aws
@@ -282,7 +282,8 @@ pub(crate) struct Operation {
     pub(crate) is_cancelled: bool,
     /// Whether an update ends before its cleanup, so that the parent stack can still roll it back.
     pub(crate) is_provisional: bool,
-    /// If a parent started it, the lease key of the operation that the client requested.
+    /// For an operation that a parent stack started, the lease key of the top-level operation that the client
+    /// requested.
     pub(crate) origin: Option<String>,
 }
 
@@ -340,7 +341,7 @@ pub(crate) struct Instance {
     pub(crate) baseline: Option<String>,
     /// The definition that was last applied completely, or that is being created.
     pub(crate) definition: Definition,
-    /// The properties of an update that may have been applied in part.
+    /// The properties of an update that may have been partially applied.
     pub(crate) attempted: Option<Value>,
     /// The actual retention before the latest update.
     #[serde(default)]

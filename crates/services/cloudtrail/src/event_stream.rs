@@ -99,7 +99,7 @@ async fn find_or_create_stream(host: &Host, name: &str) -> Result<Arc<Stream>, S
         .await
     {
         Err(Failure::Route(e)) => return Err(e.to_string()),
-        // Another node may have created it first.
+        // Another node may have created the stream first.
         Err(Failure::Aws(e))
             if !e
                 .json_type

@@ -24,7 +24,7 @@ mod workers;
 pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, CloudWatch};
 
-// For the fuzzer, as is `query`.
+// These items and `query` are public for the fuzz targets.
 pub use alarms::rule::Rule;
 pub use point::Point;
 pub use shapes::MetricDataQuery;

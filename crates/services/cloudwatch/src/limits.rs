@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-/// The custom series of one account, and its built-in ones. All accounts together have half as many again.
+/// Maximum custom series per account; built-in series have the same limit separately. The cluster-wide limit is 1.5
+/// times this.
 pub(crate) const SERIES_MAX: usize = 200_000;
-/// Memory for their names.
+/// Memory for the names of those series.
 pub(crate) const SERIES_BYTES_MAX: usize = 64 << 20;
 /// Memory for the owner's unflushed points. Above it, writes are throttled.
 pub(crate) const POINTS_BYTES_MAX: usize = 384 << 20;
-/// The part of that memory that custom metrics cannot use.
+/// The share of [`POINTS_BYTES_MAX`] that is reserved for built-in metrics.
 pub(crate) const BUILT_IN_POINTS_BYTES: usize = 64 << 20;
 /// Memory for high-resolution points. Above it, the oldest remain only at one-minute resolution.
 pub(crate) const SECONDS_BYTES_MAX: usize = 64 << 20;
@@ -38,15 +39,15 @@ pub(crate) const ADDS_WAITING_MAX: usize = 256;
 pub(crate) const READ_BYTES_MAX: usize = 64 << 20;
 /// Encoded bytes of the points that are returned to another node. A message between nodes holds 16 MiB.
 pub(crate) const REPLY_BYTES_MAX: usize = 15 << 20;
-/// Memory for the chunks that a read keeps for its later queries.
+/// Memory for the chunks that a read caches for its later queries.
 pub(crate) const CHUNK_CACHE_BYTES_MAX: usize = 48 << 20;
 /// Concurrent read requests per node, not counting alarm evaluation.
 pub(crate) const READERS_MAX: usize = 3;
-/// How long a request waits to become one of them before it is throttled.
+/// How long a read request waits for a permit before it is throttled.
 pub(crate) const READER_WAIT_MAX: Duration = Duration::from_secs(8);
 
 pub(crate) const MINUTE_MS: u64 = 60_000;
-/// In minutes.
+/// One hour, in minutes.
 pub(crate) const HOUR: u64 = 60;
 pub(crate) const DAY: u64 = 24 * HOUR;
 pub(crate) const HOUR_MS: u64 = 60 * MINUTE_MS;
@@ -60,10 +61,10 @@ pub(crate) const TAKEOVER_WINDOW: Duration = Duration::from_secs(7);
 pub(crate) const HIGH_RESOLUTION_INTERVAL_MS: u64 = 10_000;
 pub(crate) const RPC_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Data per `PutMetricData` request, with and without an entity.
+/// Metric data items per `PutMetricData` request, with and without an entity.
 pub(crate) const DATA_MAX: usize = 1_000;
 /// The largest value of a custom metric: 2^360.
 pub(crate) const MAGNITUDE_MAX: f64 = 2.348_542_582_773_833_3e108;
-/// The range of its timestamps.
+/// The maximum age of a custom metric's timestamp.
 pub(crate) const PAST_MS_MAX: u64 = 14 * DAY_MS;
 pub(crate) const FUTURE_MS_MAX: u64 = 2 * HOUR_MS;

@@ -66,7 +66,7 @@ fn within(value: f64, low: f64, high: f64) -> f64 {
 }
 
 impl Point {
-    /// The memory that it takes, with its timestamp.
+    /// The point's memory usage, including its timestamp.
     pub(crate) fn memory_bytes(&self) -> usize {
         size_of::<(u64, Self)>() + self.buckets.capacity() * size_of::<Bucket>()
     }
@@ -104,7 +104,7 @@ impl Point {
         }
         #[expect(clippy::cast_possible_truncation, reason = "a share, not an amount")]
         let count = self.count as f32;
-        // A statistic set has no distribution, so its mean stands in.
+        // A statistic set has no distribution, so use its mean.
         let size = bucket_of(self.sum / self.count);
         vec![Bucket { size, count }]
     }
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn statistics_of_a_hundred_values() {
+    fn statistics_of_a_hundred_values_match_expected_results() {
         let point = Point::of_all((1..=100).map(|value| (f64::from(value), 1.0))).unwrap();
         for (text, expected) in [
             ("SampleCount", 100.0),
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_values_stay_exact_and_small() {
+    fn merging_equal_values_stays_exact_and_needs_no_buckets() {
         let mut point = Point::of(7.25, 3.0);
         point.merge(&Point::of(7.25, 2.0));
         assert!(point.buckets.is_empty());

@@ -56,7 +56,7 @@ fn reader_id(stream: u64) -> String {
     format!("table-destination-{stream}")
 }
 
-/// Where the destination of the feed with this stream starts.
+/// The starting position of the destination of the feed that is stored in `stream`.
 pub(crate) fn start(stream: u64, shard: &ShardRow) -> Start<Position> {
     Start {
         reader: reader_id(stream),
@@ -121,7 +121,7 @@ impl Destination {
         };
         drain_stream(&host, reader, feed, self).await;
         if TableStream::with_id(host.broker(), stream).is_none() {
-            // A failure leaves only a few bytes behind.
+            // A failure only leaks a small checkpoint.
             let _ = host.broker().remove_checkpoints(&id).await;
         }
     }
@@ -211,7 +211,8 @@ impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
         let retention_ms = u64::from(self.stream.stream.row.retention_hours) * 3_600_000;
         let results = results.map(|(result, Pending { record, .. })| match result {
             Some(Ok(_)) => Disposition::Settled(Settled::confirmed()),
-            // The owner has half the retention to raise the stream's record size, before later changes are at risk.
+            // Retry for half the retention period, so that the user can raise the stream's record size before later
+            // changes expire.
             Some(Err(error))
                 if error.kind == ErrorKind::Invalid
                     && self.host.now_ms() > record.sent_at + retention_ms / 2 =>

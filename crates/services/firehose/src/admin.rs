@@ -133,7 +133,7 @@ async fn status(
     }
 }
 
-/// Tells the worker to deliver the current backlog.
+/// Requests that the worker deliver the current backlog.
 async fn flush(broker: &Broker, key: &StreamKey) -> Result<(), ViewError> {
     let edit = |mut row: Option<DeliveryStream>| {
         if let Some(row) = &mut row {

@@ -14,7 +14,7 @@ const VALUES_MAX: usize = 600_000;
 /// A JSON value that borrows from its input.
 pub(crate) type Json<'a> = Value<&'a str, Cow<'a, str>>;
 
-/// What determines the cost of parsing an input.
+/// The properties of an input that determine its parsing cost.
 #[derive(Default)]
 pub(crate) struct Size {
     pub(crate) values: usize,

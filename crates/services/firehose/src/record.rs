@@ -24,7 +24,7 @@ pub(crate) struct Record {
     pub(crate) origin: Option<Arc<KinesisOrigin>>,
     /// Whether its decompression failed.
     pub(crate) is_corrupt: bool,
-    /// Set if it is traced.
+    /// Set if the record is traced.
     pub(crate) span: Option<SpanContext>,
 }
 

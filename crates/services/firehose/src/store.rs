@@ -322,7 +322,8 @@ pub(crate) const KEY_BYTES_MAX: usize = 1_024;
 pub(crate) enum KeyForm {
     /// Drops empty segments, and percent-encodes the invalid ones.
     Minimal,
-    /// Percent-encodes all segments of such a key. Parts sealed by an older release may already have objects in this form.
+    /// Percent-encodes all segments of such a key. Batches sealed by an older release may already have objects in this
+    /// form.
     Encoded,
 }
 

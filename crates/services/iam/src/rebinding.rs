@@ -1,4 +1,4 @@
-//! Keeps a grant with the user or role that it was made to, not with its name.
+//! Binds a grant to the identity of its user or role, rather than to the name.
 //!
 //! Before a principal is deleted, its ARN is replaced by its unique id in every policy that allows it something; before a user is
 //! renamed, by its new ARN. A later principal of the old name therefore inherits nothing. Source: the IAM user guide, "AWS JSON policy
@@ -35,7 +35,7 @@ impl Rebinding {
         )
     }
 
-    /// The replacement that such a request needs, if any.
+    /// Returns the replacement that the request needs, if any.
     pub(crate) fn of(call: &Call, request: &Request) -> Option<Self> {
         let user = |name| {
             let user = call.tx.user(name).ok()?;
@@ -60,7 +60,8 @@ impl Rebinding {
 
     /// Rewrites the policies of all accounts. It is idempotent, so a request that fails halfway can be repeated.
     pub(crate) async fn apply(&self, broker: &Broker) -> Result<(), RouteError> {
-        // A full account must not prevent the deletion of a user that its policies name. Only a new name can be longer.
+        // An account at its storage quota must not block the deletion of a user that its policies name. Only a rename
+        // can grow a policy.
         let admission = if self.to.len() > self.from.len() {
             Admission::Quota
         } else {
@@ -81,12 +82,13 @@ impl Rebinding {
         Err(RouteError::Overloaded)
     }
 
-    /// Looks only for the name, because some JSON encoders escape slashes, and some any other character.
+    /// Searches only for the name, because some JSON encoders escape slashes, and some escape other characters.
     fn may_occur_in(&self, text: &str) -> bool {
         text.contains(self.from.rsplit('/').next().unwrap_or_default()) || text.contains("\\u00")
     }
 
-    /// Returns false if a write was refused. Rows are edited as JSON, which preserves fields that a newer version wrote.
+    /// Returns false if a write was rejected. Rows are edited as JSON, which preserves fields that a newer version
+    /// wrote.
     async fn edit_values(&self, broker: &Broker) -> Result<bool, RouteError> {
         for kind in KINDS {
             for (name, _) in broker.values(kind, "", None, usize::MAX) {

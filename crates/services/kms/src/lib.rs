@@ -1,7 +1,7 @@
 //! AWS Key Management Service.
 //!
-//! Keys, aliases and grants are catalog rows. There are no workers: a key that is due for rotation is rotated when it next
-//! encrypts, and a deleted key is hidden at once and purged by the account's next `CreateKey`.
+//! Keys, aliases and grants are catalog rows. There are no workers: a key that is due for rotation is rotated when it
+//! next encrypts, and a deleted key is hidden immediately and purged by the account's next `CreateKey`.
 
 mod actions;
 mod authorization;

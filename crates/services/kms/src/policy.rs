@@ -29,7 +29,8 @@ pub(crate) fn default(call: &Call<'_>) -> String {
     format!("{policy:#}")
 }
 
-/// Returns the requested policy, or the default. Fails if it is malformed, or would keep the caller from replacing it.
+/// Returns the requested policy, or the default. Fails if it is malformed, or would prevent the caller from replacing
+/// it.
 pub(crate) fn validate(
     call: &Call<'_>,
     text: Option<&str>,

@@ -20,7 +20,7 @@ pub(crate) fn grants(tx: &Transaction<'_>, key: &Key) -> Vec<Result<Grant, Ident
     }
 }
 
-/// The copies of a multi-Region key in its other regions.
+/// The replicas or primary of a multi-Region key in its other regions.
 pub(crate) fn related_keys(tx: &Transaction<'_>, key: &Key) -> Vec<Key> {
     let regions = key.primary.iter().chain(&key.replicas);
     regions

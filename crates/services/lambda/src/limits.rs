@@ -8,7 +8,7 @@ pub(crate) const PAYLOAD_BYTES_MAX: usize = 6 * 1024 * 1024;
 pub(crate) const ASYNC_PAYLOAD_BYTES_MAX: usize = 1024 * 1024;
 /// Bytes of the event for a batch from a queue or a stream: AWS's 6 MB.
 pub(crate) const BATCH_EVENT_BYTES_MAX: usize = 6_000_000;
-/// Bytes of an invocation record for a function destination: room for a request, a response and their context.
+/// Bytes of an invocation record for a function destination: enough for a request, a response and their context.
 pub(crate) const FUNCTION_RECORD_BYTES_MAX: usize = 2 * ASYNC_PAYLOAD_BYTES_MAX + 4_096;
 /// Bytes of a tumbling window's state. A larger one ends its window early, because it must fit into a checkpoint.
 pub(crate) const WINDOW_STATE_BYTES_MAX: usize = 300 * 1024;

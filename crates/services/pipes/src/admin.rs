@@ -68,7 +68,7 @@ fn authorize(
     access.permit(&caller, request).map_err(ViewError::denied)
 }
 
-/// `text` is a part of a name in any letter case, or an ARN.
+/// `text` is a case-insensitive substring of a name, or an ARN.
 async fn list(
     call: AdminCall<'_>,
     scope: &Scope,

@@ -4,7 +4,7 @@
 pub(crate) const PIPES_MAX: usize = 1_000;
 /// The `BatchSize` of a queue source that specifies none.
 pub(crate) const QUEUE_BATCH_SIZE_DEFAULT: u32 = 10;
-/// The same for a stream or table.
+/// The `BatchSize` of a stream or table source that specifies none.
 pub(crate) const STREAM_BATCH_SIZE_DEFAULT: u32 = 100;
 /// The events of one invocation. It is below the payload limit of a function.
 pub(crate) const BATCH_BYTES_MAX: usize = 5 << 20;

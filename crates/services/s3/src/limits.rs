@@ -6,38 +6,38 @@ use std::time::Duration;
 pub(crate) const BUCKETS_MAX: usize = 1_000;
 /// AWS's limit for `PutObject`. It also applies to multipart uploads, because a bucket lives in one partition.
 pub(crate) const OBJECT_BYTES_MAX: u64 = 5 * 1024 * 1024 * 1024;
-/// As on AWS.
+/// Bytes of an object key, as on AWS.
 pub(crate) const KEY_BYTES_MAX: usize = 1_024;
 /// The names and values of `x-amz-meta-*` headers, as on AWS.
 pub(crate) const USER_METADATA_BYTES_MAX: usize = 2_048;
 /// All stored headers of an object, as on AWS.
 pub(crate) const HEADERS_BYTES_MAX: usize = 8_192;
-/// Every part except the last, as on AWS.
+/// The minimum size of every part except the last, as on AWS.
 pub(crate) const PART_BYTES_MIN: u64 = 5 * 1024 * 1024;
-/// As on AWS.
+/// Parts of a multipart upload, as on AWS.
 pub(crate) const PARTS_MAX: u64 = 10_000;
 /// Entries of a list response or of a `DeleteObjects` request, as on AWS.
 pub(crate) const PAGE_MAX: u64 = 1_000;
-/// As on AWS.
+/// Bytes of a bucket policy, as on AWS.
 pub(crate) const POLICY_BYTES_MAX: usize = 20 * 1024;
-/// Any other configuration document. Every node holds these in memory.
+/// Bytes of any other configuration document. Every node holds these in memory.
 pub(crate) const CONFIGURATION_BYTES_MAX: usize = 64 * 1024;
-/// A list of keys or parts in a request.
+/// Bytes of a request's list of keys or parts.
 pub(crate) const DOCUMENT_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// An object or range that is returned to a caller inside the node.
+/// Bytes of an object or range that is returned to a caller inside the node.
 pub(crate) const BUFFERED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The memory of the keys, metadata and pending notifications in one partition.
 pub(crate) const INDEX_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// The same for deletions with notifications, so that a full partition can be emptied.
+/// A higher index limit for deletions with notifications, so that a full partition can be emptied.
 pub(crate) const INDEX_BYTES_MAX_FOR_DELETES: u64 = INDEX_BYTES_MAX + 64 * 1024 * 1024;
 /// Concurrent large uploads and downloads on one node. Each holds about three chunks.
 pub(crate) const TRANSFERS_MAX: usize = 128;
-/// The same for the callers of one account.
+/// Concurrent large transfers of one account on one node.
 pub(crate) const ACCOUNT_TRANSFERS_MAX: usize = TRANSFERS_MAX / 2;
 /// Transfers that each account can start even while other accounts use all shared slots.
 pub(crate) const RESERVED_TRANSFERS: usize = 2;
-/// All further transfers on one node. The remaining slots cover the reserved transfers of 16 accounts.
+/// Transfers on one node beyond the reserved ones. The remaining slots cover the reserved transfers of 16 accounts.
 pub(crate) const SHARED_TRANSFERS_MAX: usize = 96;
 /// The time in which a client must send or receive one chunk: about 70 kbit/s.
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);

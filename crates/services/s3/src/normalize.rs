@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn normalizes_every_store_alike() {
+    fn events_of_all_stores_normalize_to_the_same_format() {
         for (source, key, are_keys_plain) in [
             ("minio:s3", "a%2Fred+flower%26%2B.jpg", false),
             ("ceph:s3", "a/red flower&+.jpg", false),

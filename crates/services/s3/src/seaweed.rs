@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn files_in_buckets_are_objects() {
+    fn file_changes_in_buckets_become_object_events() {
         let (a, b) = (file("a b.jpg", 3), file("b.jpg", 4));
         let here = "/buckets/photos/2026";
         let path = "/buckets/photos/2026/a b.jpg";

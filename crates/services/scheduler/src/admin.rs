@@ -27,7 +27,7 @@ pub(crate) const OPERATIONS: &[AdminOperation] = &[
 const SEARCH_RESULTS_MAX: usize = 20;
 /// The upcoming invocations that `schedules/show` lists.
 const NEXT_TIMES: usize = 5;
-/// Starts the cursor of a search for a part of a name. No key contains it.
+/// The cursor prefix of a substring search. No key contains it.
 const SCAN_CURSOR: &str = "~";
 
 pub(crate) async fn execute(call: AdminCall<'_>) -> AdminResult {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::limits::ENTRIES_MAX;
 use crate::shapes::CreateScheduleInput;
 
-/// The members of universal targets that it rejects.
+/// The members of universal targets that version 0.3.0 rejects.
 const NEW_MEMBERS: [&str; 8] = [
     "MessageSystemAttributes",
     "StreamId",

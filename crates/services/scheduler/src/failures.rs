@@ -27,7 +27,8 @@ pub(crate) const INDEX_END: &str = "$";
 const ERROR_BYTES_MAX: usize = 300;
 /// How long a completed schedule counts as failing, and how long an entry outlives the time of the next attempt.
 const FAILURE_TTL_MS: u64 = 86_400_000;
-/// How long a deleted schedule is reported. Nobody can clear this finding, so it is as short-lived as a route's error.
+/// How long a deleted schedule is reported. Users cannot clear this finding, so it expires as quickly as a route's
+/// error.
 const DELETED_TTL_MS: u64 = 600_000;
 
 /// The most recent attempt to invoke a schedule's target. Never reuse a field number.

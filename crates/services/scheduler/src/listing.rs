@@ -10,7 +10,7 @@ use prost::Message as _;
 use crate::failures::{FAILING, INDEX_END};
 use crate::model::{Progress, Schedule};
 
-/// The keys that one request examines for a part of a name.
+/// Maximum number of keys that one substring search examines.
 const SCANNED_KEYS_MAX: usize = 250_000;
 /// The keys that a scan reads from a store at a time.
 const SCAN_STEP_KEYS: usize = 4_096;
@@ -100,7 +100,8 @@ pub(crate) async fn scan(
     }
 }
 
-/// Lists the ordered `prefixes` in turn, each with up to `limit` entries, until more than `total_max` are found.
+/// Lists the ordered `prefixes` one after another, each with up to `limit` entries, until more than `total_max` are
+/// found.
 pub(crate) async fn with_prefixes(
     timers: Timers<'_>,
     prefixes: Vec<String>,
@@ -171,7 +172,7 @@ pub(crate) async fn load(broker: &Broker, entry: &Entry) -> Result<Option<Loaded
     Err(RouteError::Unavailable)
 }
 
-/// Reads schedules in order, and converts each at once, because its input can be large.
+/// Reads schedules in order, and converts each immediately, because its input can be large.
 pub(crate) async fn load_all<T: Send>(
     broker: &Broker,
     entries: Vec<Entry>,

@@ -208,12 +208,12 @@ pub(crate) struct Progress {
     /// The time zone rules of the scheduled time. 0 if Levada 0.3.0 stored it.
     #[prost(uint32, tag = "8")]
     pub(crate) rules: u32,
-    /// What the occurrence follows. Once it has been attempted, the occurrence itself.
+    /// The point from which the occurrence was computed. After the first attempt, it is the occurrence itself.
     #[prost(message, optional, tag = "9")]
     pub(crate) cursor: Option<Cursor>,
     #[prost(uint32, tag = "2")]
     pub(crate) failures: u32,
-    /// When its age started to count, once it has failed.
+    /// For a failed invocation, the time from which its age is measured.
     #[prost(uint64, tag = "3")]
     pub(crate) since_ms: u64,
     /// The due time of an attempt that a failure has postponed.

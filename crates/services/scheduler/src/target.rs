@@ -74,7 +74,8 @@ impl<'a> Invocation<'a> {
     }
 
     pub(crate) fn route(&'a self, target: &'a str) -> Route<'a> {
-        // A one-time schedule must fire in a full account, which may be full of schedules.
+        // A one-time schedule must fire even if its account is at its storage quota, which schedules themselves may
+        // have filled.
         let sender = Sender {
             may_overdraw: self.is_one_time,
             ..SENDER

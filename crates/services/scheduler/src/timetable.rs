@@ -172,7 +172,7 @@ impl Timetable {
             }
             _ => return self.next(cursor.at_ms),
         };
-        // A new schedule owes each time that was still ahead under either set of rules.
+        // A new schedule must fire at each time that was still in the future under either set of rules.
         let local_ms = if cursor.has_fired {
             old_local_ms
         } else {
@@ -184,7 +184,7 @@ impl Timetable {
             .filter(|at_ms| *at_ms <= self.end_ms)
     }
 
-    /// Whether an hourly expression keeps its rhythm if the clocks are set from one local time to another.
+    /// Whether an hourly expression's intervals are unaffected if the clocks change from one local time to another.
     fn is_periodic(&self, from_ms: u64, to_ms: u64) -> bool {
         let Expression::Cron {
             cron,

@@ -198,7 +198,7 @@ impl<'a> GroupGraph<'a> {
                 .resolve_target(&route)
                 .is_some_and(|target| !target.exists && !target.is_external);
             let function_error = host.deliveries.failure(unqualified(target), INVOCATION);
-            // One schedule stands for all that will fail for the same reason.
+            // One schedule represents all those that will fail for the same reason.
             is_suspect |= (is_missing || function_error.is_some()) && !self.is_named(&edge.to);
             edges.push(edge);
         }

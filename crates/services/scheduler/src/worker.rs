@@ -21,7 +21,7 @@ use crate::timetable::Timetable;
 
 /// With these delays, the default number of retries lasts slightly longer than the default maximum age.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
-/// After an outage, every invocation of this period is made. All older ones are made as one.
+/// After an outage, every missed invocation within this period is made. Older ones are merged into one.
 const CATCH_UP_MS: u64 = 300_000;
 /// The factor by which context attributes can enlarge an input.
 const INPUT_GROWTH_MAX: usize = 8;

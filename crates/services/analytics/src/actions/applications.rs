@@ -131,7 +131,7 @@ impl Call<'_> {
         self.authorize(None)?;
         self.broker.catch_up_catalog().await?;
         let mut rows = Application::list(self.broker, self.caller.account, &self.caller.region);
-        // By order, because the token's application may have been deleted.
+        // Compare by sort order, because the application in the token may have been deleted.
         rows.retain(|row| Some(&row.name) > input.next_token.as_ref());
         let next_token = paginate(&mut rows, |row| &row.name, None, input.limit);
         let summaries = rows.into_iter().map(|row| ApplicationSummary {

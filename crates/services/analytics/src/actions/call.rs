@@ -30,7 +30,7 @@ impl Call<'_> {
         }
     }
 
-    /// Authorizes the action on an application, or without one on the account.
+    /// Authorizes the action on an application, or on the account if `key` is `None`.
     pub(super) fn authorize(&self, key: Option<&ApplicationKey>) -> Result<(), AwsError> {
         let row = key.and_then(|key| Application::find(self.broker, key));
         let request = AccessRequest {

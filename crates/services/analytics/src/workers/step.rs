@@ -38,7 +38,7 @@ impl Step<'_> {
         Duration::from_millis(self.now_ms().saturating_sub(since_ms)) > duration
     }
 
-    /// Returns the pause before the next step.
+    /// Runs the step, and returns the delay before the next one.
     pub(crate) async fn execute(&self) -> Duration {
         let Some(cluster) = &self.engine.cluster else {
             return self.without_flink().await;
@@ -61,7 +61,7 @@ impl Step<'_> {
         }
     }
 
-    /// Updates the row, unless its status or job has changed since this step began.
+    /// Updates the row, unless its status or job has changed since this step started.
     async fn edit(&self, edit: impl Fn(&mut Application) + Sync) {
         let seen = self.row;
         let job = |row: &Application| row.run.as_ref().map(|run| run.job.clone());
@@ -89,7 +89,7 @@ impl Step<'_> {
         POLL_SLOW
     }
 
-    /// Without a configured cluster there is no job to cancel, so deletions and forced stops complete at once.
+    /// Without a configured cluster there is no job to cancel, so deletions and forced stops complete immediately.
     async fn without_flink(&self) -> Duration {
         match self.row.status {
             Status::Deleting => self.remove().await,
@@ -244,7 +244,8 @@ impl Step<'_> {
         POLL_FAST
     }
 
-    /// The pause before the next poll, as long as Flink may still recover a job that it reports as unknown.
+    /// Returns the delay before the next poll, or `None` once Flink can no longer recover a job that it reports as
+    /// unknown.
     async fn wait_for_recovery(&self, cluster: &Cluster) -> Option<Duration> {
         let last_error = self.row.last_error.as_ref();
         let is_overdue = last_error.is_some_and(|last_error| {

@@ -26,7 +26,7 @@ use crate::template::sections::Template;
 use crate::template::syntax;
 use crate::workers::notifications;
 
-/// Errors that one response lists.
+/// Maximum number of errors listed in one response.
 const LISTED_ERRORS_MAX: usize = 1_000;
 
 pub(super) struct Submission<'a> {

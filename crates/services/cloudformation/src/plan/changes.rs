@@ -54,7 +54,8 @@ impl Comparison<'_> {
                 .modification(resource, instance, &deployed)
                 .map_err(|error| format!("{id}: {error}"))?;
             if instance.type_name == STACK_TYPE {
-                // Its template is read only during the deployment, so any change makes its outputs unknown.
+                // A nested stack's template is read only during the deployment, so any change makes its outputs
+                // unknown.
                 let unchanged = instance.physical.clone().filter(|_| modification.is_none());
                 deployed.extend(
                     unchanged.map(|physical| {

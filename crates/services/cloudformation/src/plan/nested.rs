@@ -6,7 +6,7 @@ use levada_host::stacks::{TagList, read_properties};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Starts the name of every attribute.
+/// The prefix of every attribute name.
 pub(crate) const OUTPUT_PREFIX: &str = "Outputs.";
 
 #[derive(Deserialize)]

@@ -1,4 +1,4 @@
-//! Takes template objects apart and builds new ones. Null stands for an absent value.
+//! Helpers for destructuring and building template objects. Null represents an absent value.
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};

@@ -26,7 +26,7 @@ pub(super) fn expand(
     mut properties: Fields,
 ) -> Result<(), String> {
     let id = &source.id;
-    // An alias moves to its new version at once, and only the function and its role get the tags.
+    // An alias switches to its new version immediately, and only the function and its role get the tags.
     out.ignore(
         id,
         &mut properties,

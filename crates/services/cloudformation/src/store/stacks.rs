@@ -14,7 +14,7 @@ use super::usage::Usage;
 use crate::model::{Blob, Deployment, Instance, Stack, StackId};
 
 const CHUNK_BYTES: usize = 256 * 1024;
-/// Starts the key of a deleted stack, and sorts after every stack name.
+/// The key prefix of deleted stacks. It sorts after every stack name.
 const DELETED_PREFIX: char = '~';
 
 /// A stack as it was read.

@@ -12,7 +12,7 @@ use super::tree::{self, text};
 use crate::graph::{self, Dependencies};
 use crate::limits::{EXPANSION_BYTES_MAX, NAME_LEN_MAX, SECTION_ENTRIES_MAX};
 
-/// The key of a value that stands for all attributes that a resource does not have yet.
+/// The key of the placeholder for all attributes that a resource does not have yet.
 pub(crate) const OTHER_ATTRIBUTES: &str = "{{*}}";
 
 /// The deployed resources by logical ID.

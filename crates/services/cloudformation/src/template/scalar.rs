@@ -100,7 +100,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_scalar_is_a_number_or_unchanged(text in "[-+0-9_.:xbeé]{1,24}") {
+        fn scalar_resolves_to_a_number_or_stays_unchanged(text in "[-+0-9_.:xbeé]{1,24}") {
             let value = resolve(&text, Dialect::Aws);
             prop_assert!(value.is_number() || value == text);
         }

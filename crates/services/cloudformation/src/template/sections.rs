@@ -14,7 +14,7 @@ use crate::limits::{DESCRIPTION_BYTES_MAX, NAME_LEN_MAX, RESOURCES_MAX, SECTION_
 
 pub(crate) const FORMAT_VERSION: &str = "2010-09-09";
 pub(super) const LANGUAGE_EXTENSIONS: &str = "AWS::LanguageExtensions";
-/// Starts the key of a loop.
+/// The key prefix of a loop.
 pub(super) const LOOP_PREFIX: &str = "Fn::ForEach";
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ pub(crate) struct Resource {
     pub(crate) update_replace_policy: Value,
     pub(crate) creation_policy: Option<Value>,
     pub(crate) update_policy: Option<Value>,
-    /// SAM's transform implements it.
+    /// Expanded by the SAM transform.
     pub(crate) connectors: Option<Value>,
 }
 

@@ -54,7 +54,7 @@ fn check_depth(depth: usize) -> Result<(), String> {
 }
 
 fn parse_yaml(mut text: String, dialect: Dialect) -> Result<Value, String> {
-    // The parser would treat it as the end of the input.
+    // The parser would treat a NUL character as the end of the input.
     if text.contains('\0') {
         return Err("The template contains a NUL character. Save it as UTF-8.".into());
     }

@@ -23,7 +23,7 @@ use crate::template::{dynamic, tree};
 
 /// Larger properties are omitted from events.
 const EVENT_PROPERTIES_BYTES_MAX: usize = 1_024;
-/// Per resource. AWS allows as many per template.
+/// Maximum dynamic references per resource. AWS applies the same limit per template.
 const DYNAMIC_REFERENCES_MAX: usize = 60;
 
 /// The desired and the stored state of one logical ID.

@@ -85,7 +85,8 @@ pub(super) async fn run(phase: &Phase<'_>) -> Result<(), Failure> {
     )))
 }
 
-/// Whether the phase deletes all resources. Otherwise, as on AWS, a resource that cannot be deleted just leaves the stack.
+/// Whether the phase deletes all resources. In other phases, as on AWS, a resource that cannot be deleted is only
+/// removed from the stack.
 fn is_teardown(phase: &Phase<'_>) -> bool {
     matches!(
         phase.stack.status,

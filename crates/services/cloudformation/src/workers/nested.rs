@@ -255,7 +255,7 @@ async fn send(phase: &Phase<'_>, request: Request) -> Result<(), Failure> {
         .map(drop)
 }
 
-/// The lease key of the client's operation that this one is a part of.
+/// The lease key of the top-level operation that this nested operation belongs to.
 fn origin(phase: &Phase<'_>) -> String {
     let origin = phase.stack.operation.origin.clone();
     origin.unwrap_or_else(|| phase.lease_key())

@@ -23,14 +23,14 @@ use crate::store::stacks::{Lease, lease_key};
 use crate::store::table::{Group, Store, decode};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(2);
-/// Exceeds the 10 s for which the router retries a write, even after its caller has gone.
+/// Exceeds the 10 s for which the router retries a write, even after the caller was cancelled.
 const WRITE_DRAIN_TIME: Duration = Duration::from_secs(11);
 // The difference allows for nodes whose cluster times differ.
 const _: () =
     assert!(WRITE_EXPIRY_MS < (LEASE_TIME.as_secs() + WRITE_DRAIN_TIME.as_secs()) * 1_000);
-/// Operations that one node runs at a time, for each level of nesting. Further ones wait, or move to another node.
+/// Concurrent operations per node and nesting level. Further operations wait, or move to another node.
 const OPERATIONS_MAX: usize = 64;
-/// The share of one account, whose custom resources can wait for an hour.
+/// The per-account limit. One account must not use every slot, because custom resources can wait for an hour.
 const ACCOUNT_OPERATIONS_MAX: usize = 16;
 
 pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallible {

@@ -22,7 +22,7 @@ const WIDGETS_MAX: usize = 500;
 const DASHBOARDS_MAX: usize = 5_000;
 const TOTAL_MIB_MAX: usize = 16;
 
-/// The part of a dashboard's body that is validated.
+/// The fields of a dashboard's body that are validated.
 #[derive(Deserialize)]
 struct Body {
     #[serde(default)]

@@ -19,7 +19,7 @@ use levada_wire::AwsError;
 
 use crate::shapes::{Request, Response};
 
-/// A part of the names of unsupported actions, and the reason or an alternative.
+/// Substrings of the names of unsupported actions, each with the reason or an alternative.
 #[rustfmt::skip]
 const UNSUPPORTED: [(&str, &str); 11] = [
     ("AlarmContributors", "an alarm evaluates a single series"),

@@ -120,7 +120,8 @@ pub(crate) fn check_put(
     Ok(())
 }
 
-/// Orders alarms for deletion, parents first, so that none fires because its child is gone. Fails if another alarm depends on one.
+/// Orders alarms for deletion, parents first, so that none fires because its child was deleted. Fails if another alarm
+/// depends on one.
 pub(crate) fn deletion_order<'a>(
     alarms: Alarms<'_>,
     names: &'a [String],
@@ -149,7 +150,7 @@ pub(crate) enum Selection<'a> {
     AffectedBy(&'a str),
 }
 
-/// Evaluates composite alarms and executes their actions. Errors are logged, and the next round retries.
+/// Evaluates composite alarms and executes their actions. Errors are logged, and the next evaluation retries.
 pub(crate) async fn evaluate(host: &Host, alarms: Alarms<'_>, selection: Selection<'_>) {
     let graph = Graph::load(alarms);
     let mut affected = BTreeSet::new();
@@ -174,7 +175,7 @@ pub(crate) async fn evaluate(host: &Host, alarms: Alarms<'_>, selection: Selecti
     }
 }
 
-/// `states` caches the children's states, so that a round without changes reads each child once.
+/// `states` caches the children's states, so that an evaluation pass without changes reads each child once.
 async fn evaluate_one(
     host: &Host,
     alarms: Alarms<'_>,

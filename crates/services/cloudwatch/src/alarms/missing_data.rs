@@ -3,7 +3,7 @@
 use crate::model::MissingData;
 use crate::shapes::StateValue;
 
-/// Older periods that are read as well, and that stand in for missing ones.
+/// The number of older periods that are also read, to substitute for missing ones.
 pub(super) const EXTRA_PERIODS: usize = 2;
 
 /// The alarm fires if `required` out of `periods` data points breach the threshold.
@@ -15,7 +15,8 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// `points` says for each period, oldest first, whether it breaches. Returns `None` to keep the current state.
+    /// `points` indicates for each period, oldest first, whether it breaches. Returns `None` if the state does not
+    /// change.
     pub(super) fn state(self, points: &[Option<bool>]) -> Option<StateValue> {
         let newest = points.iter().rev().flatten().take(self.periods);
         let present = newest.clone().count();

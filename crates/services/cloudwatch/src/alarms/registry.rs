@@ -181,7 +181,7 @@ impl<'a> Alarms<'a> {
             alarm.iter_mut().for_each(change);
             Ok(alarm)
         };
-        // An alarm must be able to change its state in a full account.
+        // An alarm must be able to change state even if its account has reached its storage quota.
         let broker = &self.broker.with_admission(Admission::Reserve);
         Alarms { broker, ..self }.update(name, &edit).await
     }

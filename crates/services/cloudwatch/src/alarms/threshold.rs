@@ -21,7 +21,7 @@ use crate::store::{Metrics, QueryError, RangeQuery};
 const QUOTED_POINTS_MAX: usize = 5;
 /// Data points in the reason data. It is stored in the alarm's row, which holds 256 KiB.
 const REASON_POINTS_MAX: usize = 1_000;
-/// How the reason begins if an alarm's queries are invalid or exceed a limit.
+/// The prefix of the state reason if an alarm's queries are invalid or exceed a limit.
 pub(crate) const EVALUATION_FAILED: &str = "Failed to evaluate the alarm: ";
 const AT_SERIES_LIMIT: &str = "One of its metrics is not stored, and the account has reached its limit of metrics. Use fewer distinct dimensions.";
 
@@ -80,7 +80,7 @@ pub(crate) async fn evaluate(
         return Ok(());
     }
     let transition = |current: &mut Alarm| {
-        // After a concurrent change, the next round evaluates the alarm again.
+        // After a concurrent change, the next pass evaluates the alarm again.
         if current.settings == alarm.settings && current.state == alarm.state {
             current.set_state(state, &reason, &data, now_ms);
         }

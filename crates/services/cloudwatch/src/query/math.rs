@@ -17,7 +17,7 @@ const WORK_MAX: usize = 5_000_000;
 const GRID_POINTS_MAX: u64 = 1_000_000;
 /// The cost of referencing a series, in points.
 const REFERENCE_WORK: usize = 32;
-/// TimeSeries in one list.
+/// Maximum time series in one list.
 const LIST_LEN_MAX: usize = 500;
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -113,7 +113,7 @@ impl Scope {
         }
     }
 
-    /// Counts work before it is done.
+    /// Charges work against the request's budget before it is done.
     pub(super) fn spend(&mut self, points: usize) -> Result<()> {
         self.work += points + 1;
         if self.work > WORK_MAX {

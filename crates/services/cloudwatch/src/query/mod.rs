@@ -25,7 +25,7 @@ use crate::store::{Metrics, RangeQuery};
 use expression::Expression;
 use math::{Scope, TimeSeries, Value};
 
-/// The work that a result, or a placeholder in its label, counts as besides the points that it reads.
+/// The fixed work charged for each result and each label placeholder, in addition to the points read.
 const RESULT_WORK: usize = 512;
 
 /// A parsed `MetricDataQuery`.

@@ -113,10 +113,10 @@ impl Metrics {
         metrics
     }
 
-    /// A handle for one read request. Few exist at a time, which bounds the memory of concurrent requests.
+    /// Returns a handle that holds a read permit. The permits bound the memory of concurrent requests.
     ///
     /// # Errors
-    /// [`RouteError::Overloaded`] if none became free in time.
+    /// [`RouteError::Overloaded`] if no permit became available in time.
     pub(crate) async fn reader(&self) -> Result<Self, RouteError> {
         let permit = acquire(&self.readers).await?;
         Ok(Self {
@@ -192,7 +192,7 @@ impl Metrics {
         }
     }
 
-    /// With many queues, one minute has more points than the buffer holds.
+    /// Flushes a large buffer early. With many queues, one minute has more points than the buffer holds.
     pub(crate) async fn flush_if_large(&self) {
         let waiting = self
             .pending
@@ -200,7 +200,7 @@ impl Metrics {
             .unwrap_or_else(PoisonError::into_inner)
             .len();
         if waiting >= BATCH_POINTS_MAX {
-            // The flush at the end of the round retries and reports errors.
+            // The flush at the end of the sampling pass retries and reports errors.
             drop(self.flush().await);
         }
     }

@@ -27,6 +27,7 @@ pub(crate) enum Level {
 pub(crate) struct Run {
     pub(crate) level: Level,
     /// Its first minute.
+    #[serde(rename = "begin")]
     pub(crate) begin: u64,
     /// The log position of its directory.
     pub(crate) directory: u64,
@@ -134,7 +135,7 @@ impl Head {
         }
     }
 
-    /// Applies the unflushed part of an entry during recovery.
+    /// Applies the unflushed points of an entry during recovery.
     pub(crate) fn replay(&mut self, position: u64, mut entry: Entry) {
         if entry.position.is_some_and(|expected| expected != position) {
             return;

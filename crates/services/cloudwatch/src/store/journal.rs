@@ -34,7 +34,7 @@ impl Owner {
                 .0
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            // Custom metrics cannot take the places of built-in ones.
+            // Built-in metrics get extra queue capacity, so custom metrics cannot crowd them out.
             if waiting.len() >= ADDS_WAITING_MAX * (1 + usize::from(is_built_in(&add))) {
                 return Ok(Err(Limit::Points));
             }

@@ -63,7 +63,7 @@ impl PackedSeries {
         self.0.iter().map(|segment| segment.begin)
     }
 
-    /// Removes the segment that starts at `begin`.
+    /// Removes the segment whose first tick is `start`.
     pub(crate) fn take(&mut self, begin: u64) -> Option<Self> {
         let index = self.index(begin).ok()?;
         Some(Self(vec![self.0.remove(index)]))
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_of_messages_takes_four_bytes() {
+    fn single_integer_sample_packs_into_four_bytes() {
         let mut packed = PackedSeries::default();
         packed.add(7, &Point::of(8_000.0, 1.0));
         assert_eq!(packed.0[0].packed.len(), 4);

@@ -37,7 +37,7 @@ impl Shares {
         own.copied().unwrap_or_default()
     }
 
-    /// Whether that account can add `new` to that pool.
+    /// Whether the account of `series` can add `new` to the pool of `series`.
     pub(super) fn admits(&self, series: &Series, new: Usage) -> bool {
         let (own, total) = (self.usage(series), self.0[pool_of(series)].total);
         // A pool is one and a half times the limit of one account.

@@ -1,4 +1,5 @@
-//! Owners on a real node, with explicit times: every later owner sees each acknowledged point exactly once.
+//! Tests of the store's owner on a real node, with explicit times: after a failover, each acknowledged point is read
+//! exactly once.
 
 use std::sync::Arc;
 

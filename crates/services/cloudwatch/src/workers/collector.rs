@@ -10,10 +10,10 @@ use crate::limits::MINUTE_MS;
 use crate::point::Point;
 use crate::store::Metrics;
 
-/// The totals of the previous sampling round.
+/// The totals of the previous sampling pass.
 #[derive(Default)]
 pub(super) struct Totals {
-    /// If true, a resource without totals was created since that round.
+    /// If true, a resource without totals was created since that pass.
     has_sampled: bool,
     /// Messages ever sent, and messages stored.
     queues: HashMap<QueueId, (u64, u64)>,
@@ -42,7 +42,7 @@ pub(super) async fn sample_minute(
     Ok(())
 }
 
-/// Whether a resource without previous totals was created after the previous round.
+/// Whether a resource without previous totals was created after the previous sampling pass.
 const fn begins_at_zero(previous: &Totals, minute: u64, created: Timestamp) -> bool {
     previous.has_sampled || created.as_millis() >= minute * MINUTE_MS
 }
@@ -60,7 +60,7 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
             .map(|part| part.holds)
             .collect::<Option<Vec<_>>>()
         else {
-            // A sum of the available parts would be too low.
+            // A sum over only the available partitions would be too low.
             is_complete = false;
             if let Some(totals) = previous.queues.get(&queue.id) {
                 now.insert(queue.id, *totals);

@@ -22,7 +22,7 @@ use collector::Totals;
 struct Workers<'a> {
     host: &'a Host,
     metrics: &'a Metrics,
-    /// Signalled after each round of metric alarms.
+    /// Signalled after each evaluation pass over the metric alarms.
     evaluated: Notify,
 }
 
@@ -117,7 +117,8 @@ impl Workers<'_> {
         self.evaluated.notify_one();
     }
 
-    /// One loop follows both kinds of round, so that they do not execute the same action concurrently.
+    /// One loop runs after both standard and high-resolution evaluations, so that no action is executed twice
+    /// concurrently.
     async fn run_composite(&self) -> Infallible {
         let broker = self.host.broker();
         loop {

@@ -57,7 +57,7 @@ impl Settings for CreateApiDestinationRequest {
     }
 }
 
-/// It has no `Debug`, because a connection contains secrets.
+/// A stored connection or API destination. It does not implement `Debug`, because a connection contains secrets.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Row<T> {
     /// It ends in a UUID, so a recreated resource has another ARN.
@@ -124,7 +124,7 @@ impl Destination {
             .unwrap_or(INVOCATION_RATE_DEFAULT)
     }
 
-    /// `None` if it was deleted or deauthorized.
+    /// The destination's connection, or `None` if that was deleted or deauthorized.
     pub(crate) fn connection(&self, broker: &Broker) -> Option<Connection> {
         Connection::find(broker, &self.settings.connection_arn)
             .filter(|row| row.settings.is_authorized())

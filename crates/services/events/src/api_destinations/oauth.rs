@@ -22,7 +22,7 @@ const FAILURE_MS: u64 = 1_000;
 /// The last result, and when it expires.
 type Slot = tokio::sync::Mutex<Option<(Result<String, DeliveryError>, u64)>>;
 
-/// By the connection's modification time and ARN, so that outdated versions are evicted first.
+/// Cached tokens, keyed by the connection's modification time and ARN, so that outdated versions are evicted first.
 #[derive(Default)]
 pub(super) struct Tokens(Mutex<BTreeMap<(u64, String), Arc<Slot>>>);
 
@@ -88,7 +88,7 @@ impl Tokens {
                 );
                 let lifetime_ms =
                     FAILURE_MS.max(error.retry_after().unwrap_or_default().as_millis() as u64);
-                // No error of the token endpoint rejects the record.
+                // An error of the token endpoint is never a permanent rejection of the record.
                 let error = DeliveryError {
                     report: error.report,
                     ..ErrorKind::Failed.error(message)

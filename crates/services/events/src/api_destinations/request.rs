@@ -179,7 +179,7 @@ impl Request {
             .try_for_each(|(name, value)| self.set_header(name, value))
     }
 
-    /// They replace earlier values with the same names.
+    /// Adds the connection's parameters, which replace earlier values with the same names.
     pub(super) fn add_connection_parameters(
         &mut self,
         parameters: Option<ConnectionHttpParameters>,

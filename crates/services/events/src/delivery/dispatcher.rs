@@ -285,7 +285,7 @@ async fn payload(
         .map_err(|message| ErrorCode::InvalidJson.error(message))
 }
 
-/// The most that the rules' targets, or else their retry queues, store of an event.
+/// An upper bound on the bytes that the rules' targets, or their retry queues, store for an event.
 async fn copied_bytes(host: &Host, rules: &[Arc<CompiledRule>], event: &Event) -> usize {
     let mut total = 0;
     for rule in rules {

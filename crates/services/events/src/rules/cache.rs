@@ -99,7 +99,7 @@ impl RuleCache {
         }
         self.prune(host.broker());
         let bytes = rows.rules.iter().map(|(_, stored)| stored.len()).sum();
-        // Another request may compile the bus while this one waits for its turn.
+        // Another request may compile the bus while this one waits for a permit.
         let compile = || {
             self.reuse(key, &rows, generation)
                 .unwrap_or_else(|| self.compile_bus(key, rows, generation))

@@ -26,7 +26,7 @@ pub struct Template {
     is_strict: bool,
 }
 
-/// Compact, because it can take as few as three characters.
+/// A placeholder in a template. The struct is small, because a placeholder can be as short as three characters.
 #[derive(Debug)]
 struct Placeholder {
     /// Its bytes in the text, including the angle brackets.
@@ -139,7 +139,7 @@ impl Template {
         self
     }
 
-    /// How often rendering reads an event at most.
+    /// The maximum number of times that rendering scans an event.
     pub(crate) const fn passes(&self) -> usize {
         self.placeholders.len()
     }
@@ -210,7 +210,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn text_cannot_change_the_structure(text in r#"(<v>|["\\\n,é}]){0,8}"#) {
+        fn substituted_text_cannot_change_the_json_structure(text in r#"(<v>|["\\\n,é}]){0,8}"#) {
             let output = render(r#"[<v>, "\"<v> < 3"]"#, &json!(text)).unwrap();
             let expected = json!([text, format!("\"{text} < 3")]);
             prop_assert_eq!(serde_json::from_str::<Value>(&output).unwrap(), expected);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_output_is_limited() {
+    fn oversized_output_is_rejected() {
         let half = json!("x".repeat(TRANSFORMED_BYTES_MAX / 2));
         assert!(render("[<v>]", &half).is_ok());
         assert!(render("[<v>,<v>]", &half).unwrap_err().contains("1 MiB"));

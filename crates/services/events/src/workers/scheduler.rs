@@ -31,7 +31,7 @@ const CLAIM_MS: u64 = 30_000;
 const CATCH_UP_MS: u64 = 300_000;
 /// The delay between retries.
 const TICK: Duration = Duration::from_secs(1);
-/// How often a schedule checks whether its account is still full.
+/// How often a paused schedule checks whether its account is still over its storage quota.
 const QUOTA_RETRY_MS: u64 = 5_000;
 const CLEANUP_PAGE_ROWS: usize = 1_000;
 
@@ -64,7 +64,7 @@ impl TimerHandler for RuleTimers {
 
 /// Makes the rule's timer due. Until an upgraded cluster supports timers, it fires the rule itself.
 pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
-    // The rule was admitted, and must fire even if its account is full.
+    // The rule was already admitted, so it must fire even if its account is over its quota.
     let broker = &host.broker().with_admission(Admission::Always);
     let timers = Timers {
         broker,

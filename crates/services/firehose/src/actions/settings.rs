@@ -79,7 +79,7 @@ fn overlay<T: ToValue + FromValue + Default>(base: &T, update: &T) -> T {
     T::from_value(Value::Structure(members.collect())).unwrap_or_default()
 }
 
-/// Gives the members that a nested update omits their values in `base`.
+/// Fills the members that a nested update omits with their values from `base`.
 fn inherit<T: ToValue + FromValue + Default>(update: &mut Option<T>, base: &Option<T>) {
     if let (Some(update), Some(base)) = (update, base) {
         *update = overlay(base, update);

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn each_random_string_is_new() {
+    fn each_random_string_expression_gets_a_new_value() {
         let prefix = evaluate("!{firehose:random-string}/!{firehose:random-string}/");
         assert_ne!(prefix[..11], prefix[12..23]);
         assert_eq!(&prefix[23..], "/2026/03/04/05/");

@@ -1,4 +1,4 @@
-//! What has been delivered of a sealed batch, so that a retry neither repeats nor overwrites it.
+//! The delivered records and objects of a sealed batch, so that a retry neither repeats nor overwrites them.
 //!
 //! Records are numbered in shard order. Expiry removes records only from the front of a shard, so the stored counts keep the
 //! numbers of the others stable. A node that ignores the checkpoint delivers the whole batch again, and loses nothing.
@@ -19,7 +19,7 @@ const UUID_TAIL_LEN: usize = 12;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Checkpoint {
-    /// Records by shard when they were numbered. Empty before that.
+    /// The record count of each shard at the time of numbering. Empty until the records are numbered.
     pub(crate) counts: BTreeMap<u32, usize>,
     /// The `ProcessingConfiguration` that split the records for numbering.
     pub(crate) numbered_with: Option<ProcessingConfiguration>,
@@ -34,7 +34,7 @@ pub(crate) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// A key that no confirmed object has. It stays the same until [`Self::confirm_key`].
+    /// Returns a key that no confirmed object uses. The result is the same until [`Self::confirm_key`] is called.
     pub(crate) fn next_key(&self, base: &str) -> String {
         let stored = self.objects.get(&crc32fast::hash(base.as_bytes()));
         derive_id(

@@ -41,7 +41,7 @@ pub(crate) struct LastError {
     pub(crate) reason: String,
 }
 
-/// A range of records with the keys that they will be written to, committed before the first attempt.
+/// A batch that is closed to further records: its range and its object keys. It is committed before the first attempt.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct SealedBatch {
@@ -52,7 +52,7 @@ pub(crate) struct SealedBatch {
     pub(crate) bytes: u64,
     /// The arrival time of the oldest record.
     pub(crate) oldest_ms: u64,
-    /// When it was sealed.
+    /// When the batch was sealed.
     pub(crate) at_ms: u64,
     /// The request id for an HTTP sink, the same in each attempt. `key` then belongs to the sink's error output.
     pub(crate) request_id: Option<String>,
@@ -66,11 +66,11 @@ pub(crate) struct SealedBatch {
     /// Fixed when the batch is sealed, so that a retry produces the same bytes.
     pub(crate) compression: String,
     pub(crate) delimits: bool,
-    /// Its records, counting those inside KPL aggregates. None if an older release sealed it.
+    /// The number of records, including those inside KPL aggregates. None if an older release sealed the batch.
     pub(crate) records: Option<u64>,
     /// The batch also holds the user records before this offset, whose position is its shard's entry in `ends`.
     pub(crate) partial: Option<Offset>,
-    /// None if an older release sealed it.
+    /// None if an older release sealed the batch.
     pub(crate) settings: Option<Settings>,
     pub(crate) checkpoint: Checkpoint,
 }
@@ -84,7 +84,7 @@ pub(crate) struct Offset {
     pub(crate) index: usize,
 }
 
-/// The settings that determine the contents of a batch's objects, as they were when it got its keys.
+/// The settings that determine the contents of a batch's objects, as of the time when its keys were assigned.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Settings {
@@ -180,7 +180,7 @@ impl Progress {
         }
     }
 
-    /// How many user records of the record at a position are delivered.
+    /// The number of user records already delivered from the aggregated record at `position`.
     pub(crate) fn delivered_of(&self, shard: u32, position: u64) -> usize {
         let mut offsets = self.offsets.iter();
         offsets

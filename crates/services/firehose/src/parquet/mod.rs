@@ -37,7 +37,7 @@ const ROW_GROUPS_MAX: usize = 32;
 /// Column chunks in a file. Their metadata stays in memory until the file is complete.
 const COLUMN_CHUNKS_MAX: usize = 20_000;
 
-/// The part of a Glue table's row that holds its columns.
+/// The fields of a Glue table's row that hold its columns.
 #[derive(Deserialize)]
 struct TableRow {
     input: TableInput,

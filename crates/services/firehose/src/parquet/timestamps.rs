@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn standard_forms_keep_microseconds() {
+    fn standard_forms_preserve_microseconds() {
         for (text, expected) in [
             ("1970-1-1 00:00:01.5", Some(1_500_000)),
             ("1970-01-01T01:00:01.39256+01:00", Some(1_392_560)),

@@ -203,7 +203,7 @@ impl Function {
                 tokio::select! {
                     () = tokio::time::sleep(RETRY.delay(attempts)) => {}
                     () = invoker.updates.updated() => {}
-                    // A long series of retries must not keep memory from other delivery streams.
+                    // A long series of retries must not hold memory that other delivery streams need.
                     () = invoker.memory.contended(), if attempts > RETRIES_DEFAULT => return Err(Stop::Uncertain(reason)),
                 }
             }

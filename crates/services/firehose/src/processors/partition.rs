@@ -57,7 +57,7 @@ impl Partitioner {
         self.remaining.as_slice().is_empty()
     }
 
-    /// Groups some more records, and returns those of them that get no key.
+    /// Groups the next records, and returns those for which no key could be computed.
     pub(crate) fn step(&mut self) -> Result<Vec<(Record, RecordError)>, String> {
         match self.query.clone() {
             Some(query) => query.with_compiled(|query| self.step_with(Some(query))),

@@ -23,7 +23,7 @@ const REGEX_BYTES_MAX: usize = 64 << 10;
 /// AWS's message.
 const NOT_JSON: &str = "Non JSON record provided";
 
-/// Tells jaq that native functions receive an [`Evaluation`].
+/// The jaq data type that passes an [`Evaluation`] to native functions.
 pub(super) struct Metered;
 
 impl DataT for Metered {

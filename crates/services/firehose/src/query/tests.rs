@@ -36,7 +36,7 @@ fn large_integers_keep_their_digits() {
 }
 
 #[test]
-fn now_is_the_arrival_time() {
+fn now_returns_the_arrival_time() {
     assert_eq!(
         extract("now | todate", "{}").unwrap(),
         "1970-01-02T00:00:00Z"

@@ -27,7 +27,7 @@ use crate::workers::context::{SENDER, WorkerContext};
 use crate::workers::output::{Errors, Output};
 use crate::workers::retry::{Attempts, Stop};
 
-/// The same as AWS's.
+/// The response timeout, as on AWS.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
 /// Bytes that are read of a response, as on AWS. A bulk response gets more for each document.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -54,7 +54,7 @@ pub(crate) struct Request<'a> {
     pub(crate) at_ms: u64,
 }
 
-/// What a request did with one record.
+/// The result of a request for one record.
 #[derive(Clone)]
 enum Outcome {
     Accepted,

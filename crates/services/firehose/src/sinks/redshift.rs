@@ -196,7 +196,7 @@ impl Redshift {
     }
 }
 
-/// The TLS mode that the parameters of a JDBC URL ask for. Unknown or conflicting values require TLS.
+/// The TLS mode that the parameters of a JDBC URL specify. Unknown or conflicting values require TLS.
 fn ssl_mode(parameters: &str) -> SslMode {
     let mut mode = SslMode::Prefer;
     for parameter in parameters.to_ascii_lowercase().split(['&', ';', '?']) {

@@ -30,7 +30,7 @@ const INVOCATION_BYTES: u64 = 16 * MIB;
 /// By how much a Parquet file can exceed its records.
 const PARQUET_BYTES: u64 = 32 * MIB;
 
-/// How an attempt ended that did not fail.
+/// The result of an attempt that did not fail.
 pub(crate) enum Outcome {
     /// Every record is done, except those that expired.
     Complete { expired: u64 },

@@ -17,7 +17,7 @@ use crate::workers::source::Source;
 
 /// The longest wait for a first record, after which the worker reloads its row and shards.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The pause between scans while records keep arriving.
+/// The delay between scans while records keep arriving.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Requests to deliver the backlog regardless of the buffering hints.
@@ -28,7 +28,7 @@ pub(super) struct Flush {
 }
 
 impl Flush {
-    /// Waits for a request, and leaves it pending for [`Self::begin`].
+    /// Waits for a flush request, and leaves it pending for [`Self::start`].
     async fn requested(&mut self) {
         // An error means that the worker is about to be aborted.
         if self.requests.changed().await.is_err() {

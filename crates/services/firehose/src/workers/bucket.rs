@@ -55,7 +55,7 @@ pub(crate) async fn deliver(
     writer.denied.map_or(Ok(()), Err)
 }
 
-/// Groups records by the key that is really written.
+/// Groups records by their final object key.
 async fn group(
     output: &mut Output<'_>,
     destination: &Destination,

@@ -20,7 +20,7 @@ pub(crate) const SENDER: Sender = Sender::with_role("firehose");
 pub(crate) const MIB: u64 = 1 << 20;
 /// Records in a batch, after de-aggregation. It bounds the memory of tiny records and the size of a checkpoint.
 pub(crate) const BATCH_RECORDS_MAX: usize = 500_000;
-/// Bytes of Kinesis partition keys in a batch whose records keep them.
+/// Bytes of Kinesis partition keys in a batch whose records retain them.
 pub(crate) const BATCH_KEY_BYTES_MAX: u64 = 32 * MIB;
 /// Concurrent jobs that parse JSON. Each can need about 100 MiB for one record.
 const COMPUTE_JOBS_MAX: usize = 3;
@@ -36,7 +36,7 @@ pub(crate) struct WorkerContext {
     pub(crate) host: Arc<Host>,
     pub(crate) broker: Broker,
     pub(crate) stores: Stores,
-    /// For each budget that batches use, the right to exceed the largest reservation.
+    /// One lock per memory budget, held by a batch that exceeds the largest reservation.
     oversized: [Mutex<()>; 2],
     compute: Arc<Semaphore>,
 }

@@ -35,7 +35,7 @@ pub(crate) async fn run(host: Arc<Host>, stores: Stores) -> Infallible {
 
 struct DeliveryStreams(Arc<WorkerContext>);
 
-/// The parts of a row whose changes wake its worker.
+/// The fields of a row whose changes wake its worker.
 #[derive(Clone, Copy, PartialEq)]
 struct Revision {
     created_ms: u64,

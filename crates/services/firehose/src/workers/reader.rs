@@ -17,7 +17,7 @@ use crate::workers::source::Source;
 /// The result of reading a batch.
 pub(crate) enum Read {
     Whole(Contents),
-    /// It has too many records. This smaller batch must be committed in its place.
+    /// The batch has too many records. This smaller batch must be committed instead.
     TooLarge(Box<SealedBatch>),
 }
 

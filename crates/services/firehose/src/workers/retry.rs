@@ -20,7 +20,7 @@ const UPDATE_GRACE: Duration = Duration::from_secs(10);
 /// Why an attempt ended before its batch was complete.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// It failed and left no unconfirmed object, so the remaining records may get new keys.
+    /// The attempt failed and left no unconfirmed object, so the remaining records may get new keys.
     Blocked(String),
     /// An unconfirmed object may exist, so the next attempt must use the same keys.
     Uncertain(String),
@@ -96,7 +96,7 @@ impl Attempts {
         };
     }
 
-    /// Waits for the end of the current pause, or for an update.
+    /// Waits for the current retry delay to elapse, or for an update.
     pub(crate) async fn finish_pause(&self) {
         tokio::select! {
             () = sleep_until(self.resume_at) => {}

@@ -1,4 +1,4 @@
-//! The worker of one delivery stream: it seals batches and delivers them one at a time.
+//! The worker of one delivery stream: it groups records into sealed batches and delivers them one at a time.
 //!
 //! A sealed batch is committed before it is sent. A successor therefore delivers the same batch, and two concurrent workers
 //! write the same objects.
@@ -104,11 +104,11 @@ struct Worker<'a> {
     flush: Flush,
     attempts: Attempts,
     last_error: Option<String>,
-    /// Those of the earlier attempts at the sealed batch.
+    /// The records rejected by earlier attempts to deliver the sealed batch.
     rejections: Rejections,
 }
 
-/// What a worker does next.
+/// A worker's next step.
 enum Step {
     Idle,
     /// Replace this version of the progress.
@@ -148,7 +148,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
             return Ok(Step::Store(Progress { closed, ..progress }, version));
         }
         match &mut progress.sealed {
-            // An older release sealed it without an error key.
+            // An older release sealed the batch without an error key.
             Some(sealed) if sealed.error_key.is_none() => {
                 sealed.error_key = seal(&self.context.host, row, sealed.clone())?.error_key;
             }
@@ -217,7 +217,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
 }
 
 impl Worker<'_> {
-    /// Makes one delivery attempt, and commits how far it got.
+    /// Makes one delivery attempt, and commits its progress.
     async fn send(
         &mut self,
         row: &DeliveryStream,
@@ -426,7 +426,7 @@ fn enter_epoch(source: &Source, row: &DeliveryStream, progress: &mut Progress) -
     progress.as_of_ms > as_of_ms
 }
 
-/// Gives the records of `batch` that are not done new keys, and the current settings of the destination.
+/// Assigns new keys and the destination's current settings to the undelivered records of `batch`.
 fn seal(host: &Host, row: &DeliveryStream, mut batch: SealedBatch) -> Result<SealedBatch, String> {
     let destination = Destination::new(&row.destination, &host.options.time_zones.current())?;
     let (name, version, key, oldest_ms) =

@@ -1,4 +1,4 @@
-//! Access keys. Users have no other credentials, but tools look for them before they delete a user.
+//! Access keys. Users have no other credentials, but tools list those before they delete a user.
 
 use levada_identity::Page;
 

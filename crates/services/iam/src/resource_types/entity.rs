@@ -1,4 +1,4 @@
-//! Requests about a role, user or group. IAM's actions for the three differ only in that word.
+//! Sends requests for a role, user or group. IAM's actions for the three differ only in the entity kind in their names.
 
 use levada_host::Failure;
 use levada_host::stacks::{JsonText, Optional as _, Output, Physical, StackContext, TagList};
@@ -14,7 +14,7 @@ pub(super) struct Entity<'a> {
     pub(super) name: &'a str,
 }
 
-/// Something that an entity has, and that must be removed before the entity can be deleted.
+/// An attachment of an entity that must be removed before the entity can be deleted.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Grant<'a> {
     Inline {

@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_grantee_is_the_arn_of_an_account_user_role_or_session() {
+    fn grantee_must_be_an_account_user_role_or_session_arn() {
         for (arn, is_valid) in [
             ("arn:aws:iam::123456789012:root", true),
             ("arn:aws:iam::123456789012:role/path/shop", true),

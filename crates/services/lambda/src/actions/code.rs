@@ -25,7 +25,7 @@ pub(super) struct Package {
     pub(super) sha256: String,
     /// Empty if the code is in an image.
     pub(super) zip: Bytes,
-    /// Whether it must be stored where nodes of the previous release look for it.
+    /// Whether the package must be stored in the legacy location, which nodes of the previous release read.
     pub(super) is_legacy: bool,
     _memory: Option<SemaphorePermit<'static>>,
 }
@@ -68,7 +68,7 @@ impl Package {
                     memory,
                 )
             }
-            // An image is not fetched, so its location stands for its content.
+            // An image is not fetched, so its location is hashed instead of its content.
             _ if code.image_uri.is_some() => {
                 return Ok(Self {
                     sha256: store::hash(to_json(code).as_bytes()),

@@ -48,7 +48,7 @@ const LIFETIME_MAX: Duration = Duration::from_secs(10 * 60);
 const PROCESSES_MAX: usize = 1_000;
 /// Polls in flight, including aborted ones that have not been collected.
 const POLLS_MAX: usize = 4 * PROCESSES_MAX;
-/// A poll that returns empty sooner than this is repeated after a pause, to avoid a busy loop.
+/// A poll that returns empty sooner than this is repeated after a delay, to avoid a busy loop.
 const EMPTY_WAIT_MIN: Duration = Duration::from_secs(1);
 const EMPTY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -213,7 +213,7 @@ impl Exchange {
                     }
                 }
                 _ = report_times.tick() => {
-                    // Replaces the reports that an unreachable owner has not answered.
+                    // Replaces the reports that are still pending because the owner is unreachable.
                     reports = self.busy.iter().map(|process| session.report(*process, Intent::Heartbeat)).collect();
                 }
                 Some(()) = reports.next() => {}

@@ -1,6 +1,7 @@
 //! Creates, describes, updates and deletes functions.
 //!
-//! Changes take effect at once. Their responses still report a change in progress under a transient revision, as AWS's do.
+//! Changes take effect immediately. Their responses still report a change in progress under a transient revision, as
+//! AWS's do.
 
 use levada_broker::Document as _;
 use levada_host::Failure;

@@ -164,7 +164,7 @@ fn layer_hash(call: &Call<'_>, function: &Function, arn: &str) -> Option<String>
     // Earlier releases recorded no hashes.
     recorded.cloned().or_else(|| {
         let Some((layer, number)) = layers::own_version(call, arn) else {
-            // The layer was published after the function, so nobody has been authorized to use it.
+            // The layer was published after the function, so its use was never authorized.
             let is_allowed = call.host.identity().mode() != AuthMode::Enforce;
             return Some(
                 layers::stand_in(call, arn)

@@ -15,7 +15,7 @@ use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::version::{Resolved, Routing, version_of};
 use crate::shapes::Registration;
 
-/// Bytes of SHA-256 that are sent. The digest only has to tell a function's configurations apart.
+/// Bytes of SHA-256 that are sent. The digest only has to distinguish a function's configurations.
 const DIGEST_BYTES: usize = 8;
 
 /// The kind of program that polls for a function's jobs.

@@ -39,7 +39,7 @@ const RPC_GRACE: Duration = Duration::from_secs(5);
 /// Owners that an invocation tries before it starts, and failed requests to them while it runs.
 const OWNER_ATTEMPTS_MAX: usize = 3;
 
-/// A job has no outcome, through no fault of its function.
+/// The error for a job that has no outcome because its worker was lost, rather than because the function failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WorkerLost {
     pub(crate) may_have_run: bool,

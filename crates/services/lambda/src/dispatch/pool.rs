@@ -130,7 +130,7 @@ struct Assignment {
     started: Instant,
     /// When the pool stops waiting for the outcome.
     deadline: Instant,
-    /// Heartbeat intervals since the worker was last heard from.
+    /// Heartbeat intervals since the worker's last heartbeat.
     silent_intervals: u32,
     /// A previous owner started the job, so this pool does not have its event.
     is_adopted: bool,

@@ -44,7 +44,7 @@ pub(crate) struct Mapping {
     pub(crate) qualifier: Option<String>,
     pub(crate) source_arn: String,
     pub(crate) source: SourceKind,
-    /// The id of the queue or stream, which tells it from a later one with the same name.
+    /// The id of the queue or stream, which distinguishes it from a later one with the same name.
     #[serde(rename = "source_number")]
     pub(crate) source_id: u64,
     pub(crate) is_enabled: bool,
@@ -58,7 +58,7 @@ pub(crate) struct Mapping {
     pub(crate) reports_failures: bool,
     pub(crate) concurrency_max: Option<u32>,
     pub(crate) tags: Tags,
-    /// Who connected the source to the function. Mappings stored by older versions do not have it.
+    /// The principal that connected the source to the function. Mappings stored by older versions do not have it.
     pub(crate) requester: Option<Requester>,
 
     // For streams only.
@@ -66,6 +66,7 @@ pub(crate) struct Mapping {
     /// The first position by shard number. Other shards are read from their beginning.
     pub(crate) starts: BTreeMap<u32, u64>,
     /// `ParallelizationFactor`.
+    #[serde(rename = "lanes")]
     pub(crate) lanes: u32,
     /// The length of tumbling windows, or 0.
     pub(crate) tumbling_secs: u32,

@@ -16,11 +16,12 @@ use crate::model::version::Version;
 use crate::packages::store::PREFIX;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// Consecutive rounds in which a blob must be unchanged and unused. This outlasts any request that is about to refer to it.
+/// Consecutive passes in which a blob must be unchanged and unused. This outlasts any request that is about to refer to
+/// it.
 const GRACE_ROUNDS: u32 = 5;
 const PAGE_BLOBS_MAX: u64 = 500;
 
-/// The number of rounds for which blobs have been unused, by key and version.
+/// The number of passes for which blobs have been unused, by key and version.
 type Unused = BTreeMap<(String, u64), u32>;
 
 pub(crate) async fn run(broker: &Broker) -> Infallible {

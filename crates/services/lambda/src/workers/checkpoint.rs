@@ -14,13 +14,15 @@ use crate::workers::window::Window;
 pub(crate) struct Progress {
     /// The position of the first unprocessed record.
     pub(crate) next: u64,
-    /// The same for each lane that is ahead of `next`.
+    /// The first unprocessed position of each key group that is ahead of `next`.
+    #[serde(rename = "lanes")]
     pub(crate) lanes: BTreeMap<u32, u64>,
-    /// The batch that each lane is retrying.
+    /// The batch that each key group is retrying.
     pub(crate) failed: BTreeMap<u32, Failed>,
     /// The open tumbling window.
     pub(crate) window: Option<Window>,
-    /// The parallelization factor that `lanes` and `failed` refer to.
+    /// The parallelization factor that `key_group_positions` and `failed` refer to.
+    #[serde(rename = "lane_count")]
     pub(crate) lane_count: u32,
     /// The mapping's rewind count. A checkpoint with another count is obsolete.
     pub(crate) rewound: u64,
@@ -47,7 +49,7 @@ impl Progress {
         }
     }
 
-    /// Moves a lane past its records before `end`.
+    /// Advances a key group past its records before `end`.
     pub(crate) fn advance_lane(&mut self, lane: u32, end: u64, _: Settled) {
         self.lanes.insert(lane, end);
         self.failed.remove(&lane);

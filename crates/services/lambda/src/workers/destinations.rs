@@ -181,7 +181,8 @@ async fn deliver(
             result = result.and(sent.inspect_err(count(Metric::DEAD_LETTER_ERRORS)));
         }
     }
-    // The record was sent without the payload, and no dead-letter queue has it. The destination may have grown since.
+    // The record was sent without the payload, and no dead-letter queue has it. The destination's size limit may have
+    // been raised since.
     if has_failed
         && !event.is_payload_sent
         && result.is_ok()

@@ -74,11 +74,11 @@ struct Invoker {
     key: ResourceKey,
     isolation: Isolation,
     is_sweep_due: AtomicBool,
-    /// A sweep has found an expired event, so the next one follows at once.
+    /// Signalled when a sweep finds an expired event, so that the next sweep follows immediately.
     expired: Notify,
 }
 
-/// What an event is received for.
+/// The purpose for which an event is received.
 #[derive(Default)]
 enum Slot {
     /// An invocation by this worker.
@@ -161,7 +161,7 @@ const fn settled(settled: Settled) -> Processed {
     Ok(Some(Disposition::Settled(settled)))
 }
 
-/// Gives an event that never ran the version whose dead-letter queue applies to it.
+/// Resolves the version of an event that never ran, which determines its dead-letter queue.
 fn resolve_version(function: &Function, event: &mut StoredEvent) {
     if event.version.is_empty() {
         version_of(&function.worker_groups(event.qualifier.as_deref()))
@@ -323,7 +323,7 @@ impl Invoker {
             return Ok(None);
         };
         let delay = match next_attempt(key, &function, &event, cx.broker.now_ms()) {
-            // The extra pause ensures that an event delayed until its maximum age has reached it.
+            // The extra delay ensures that an event delayed until its maximum age has reached it.
             Ok(delay) => RETRY.delay(event.attempts).min(delay + PAUSE),
             Err(condition) => {
                 return settled(destinations::finish(cx, key, event, condition).await?);

@@ -14,14 +14,14 @@ use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::Pool;
 use crate::model::name::ResourceKey;
 
-/// After this many losses, at most [`SUSPECTS_MAX`] such events run at once.
+/// After this many losses an event is a suspect. At most [`SUSPECTS_MAX`] suspects run concurrently.
 const SUSPECT_LOSSES: u32 = 2;
 const SUSPECTS_MAX: u32 = 16;
 /// After this many, an event runs alone.
 const ALONE_LOSSES: u32 = 3;
 /// After this many, each loss is a failed attempt.
 const FAILED_LOSSES: u32 = 5;
-/// More than a function has workers.
+/// Semaphore permits; more than any function has workers.
 const PERMITS: u32 = 1 << 20;
 /// The delay after a loss. Its jitter separates the events of functions that share a host.
 pub(super) const RETRY: RetryPolicy =

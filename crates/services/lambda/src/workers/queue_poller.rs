@@ -32,7 +32,7 @@ use crate::workers::context::{ConfigWatch, MappingConfig, Updates, WorkerContext
 use crate::workers::filters;
 use crate::{recursion, trace};
 
-/// What surrounds the records of an event.
+/// The JSON before the records of an event.
 const EVENT_START: &[u8] = b"{\"Records\":[";
 const EVENT_END: &[u8] = b"]}";
 
@@ -88,7 +88,7 @@ impl QueueHandler for Invoker {
     }
 
     async fn ready(&self, config: &Self::Config) {
-        // Released at once, because the queue may stay empty.
+        // The worker is released immediately, because the queue may stay empty.
         drop(self.cx().pool.reserve(&config.worker_groups()).await);
     }
 

@@ -23,7 +23,8 @@ use crate::workers::{closed_stream, destinations, event_poller, queue_poller, sh
 
 /// How often all pools are maintained.
 const POOL_INTERVAL: Duration = Duration::from_secs(60);
-/// A longer region has no room for a suffix, and holds its functions' pending events itself.
+/// The longest region name that can take the suffix. With a longer name, the pending event queues are in the region
+/// itself.
 const SUFFIXED_REGION_LEN_MAX: usize = 31 - PENDING_EVENTS_SUFFIX.len();
 
 /// Runs on every node.

@@ -1,6 +1,7 @@
 //! Delivers the records of one shard in order, with a checkpoint after each batch.
 //!
-//! A `ParallelizationFactor` hashes partition keys to concurrent lanes, so each key stays ordered.
+//! A `ParallelizationFactor` hashes partition keys into key groups that are processed concurrently, so each key stays
+//! ordered.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ const WORKER_WAIT_MIN: Duration = Duration::from_millis(500);
 const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay between attempts to send to the failure destination.
 const DESTINATION_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Bytes of record data that one round reads.
+/// Bytes of record data that one iteration reads.
 const READ_BYTES_MAX: usize = PAYLOAD_BYTES_MAX / 2;
 
 /// The delivery of one read from a shard.
@@ -71,7 +72,7 @@ pub(crate) async fn run(cx: WorkerContext, updates: Updates) {
     drain_stream(&Arc::clone(&cx.host), reader, watch, cx).await;
 }
 
-/// A window's state covers the whole shard, so its records are processed in one lane.
+/// The number of key groups. A window's state covers the whole shard, so a mapping with windows has only one.
 fn lane_count(mapping: &Mapping) -> u32 {
     match mapping.tumbling_secs {
         0 => mapping.lanes.max(1),
@@ -79,7 +80,7 @@ fn lane_count(mapping: &Mapping) -> u32 {
     }
 }
 
-/// The lane of a partition key.
+/// The key group of a partition key.
 fn lane_of(key: &str, lanes: u32) -> u32 {
     let hash = key.bytes().fold(0xCBF2_9CE4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01B3)
@@ -126,7 +127,7 @@ impl ShardHandler<ConfigWatch> for WorkerContext {
     ) -> Result<Settled, Stop> {
         let (lanes, progress) = (lane_count(&config.mapping), &mut batch.checkpoint.progress);
         if progress.lane_count != lanes {
-            // Keys move to other lanes, so records after `next` are delivered again.
+            // Keys move to other groups, so records after `next` are delivered again.
             progress.lane_count = lanes;
             progress.lanes.clear();
             progress.failed.clear();
@@ -201,7 +202,7 @@ impl Shard<'_> {
         Ok(())
     }
 
-    /// Stores the position and the attempts of a lane's unsettled batch.
+    /// Stores the position and the attempts of a key group's unsettled batch.
     async fn store_failure(&self, lane: u32, batch: &Batch) -> Result<(), Stop> {
         let mut checkpoint = self.checkpoint.lock().await;
         if let Some(failed) = batch.failed() {
@@ -212,7 +213,7 @@ impl Shard<'_> {
         checkpoint.store(&self.cx.broker).await
     }
 
-    /// Delivers the records of a lane in batches.
+    /// Delivers the records of a key group in batches.
     async fn deliver_lane(
         &self,
         config: &Arc<MappingConfig>,
@@ -254,7 +255,7 @@ impl Shard<'_> {
                     let mut checkpoint = self.checkpoint.lock().await;
                     checkpoint.progress.advance_lane(lane, end, settled);
                     last = settled;
-                    // The caller stores the end of a single lane's last batch.
+                    // With a single key group, the caller stores the end of the last batch.
                     if resume_at.is_some() || config.mapping.lanes > 1 {
                         checkpoint.store(&self.cx.broker).await?;
                     }

@@ -126,7 +126,7 @@ impl Record {
     }
 }
 
-/// The batches of one lane.
+/// Produces the batches of one key group.
 pub(crate) struct Batcher {
     config: Arc<MappingConfig>,
     shard: String,
@@ -135,7 +135,7 @@ pub(crate) struct Batcher {
 }
 
 impl Batcher {
-    /// `failed` is the lane's last failed batch, which keeps its attempts and gains no records.
+    /// `failed` is the key group's last failed batch, which retains its attempt count and gains no records.
     pub(crate) fn new(
         config: &Arc<MappingConfig>,
         row: &ShardRow,
@@ -337,7 +337,7 @@ impl Batch {
             .is_err()
     }
 
-    /// The pause before the next attempt.
+    /// The delay before the next attempt.
     pub(crate) fn pause(&self) -> Duration {
         RETRY.delay(self.attempts)
     }

@@ -16,7 +16,7 @@ use crate::workers::shard::Shard;
 use crate::workers::shard_batch::{AGE_EXCEEDED, Batch, RETRIES_EXHAUSTED};
 use crate::workers::stream_event::{WindowBounds, WindowContext};
 
-/// A window stays open this much longer, for records stamped by a slower clock.
+/// A window stays open this much longer, for records whose timestamps come from a slower clock.
 const CLOCK_SKEW_MS: u64 = 500;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn windows_begin_at_multiples_of_their_length() {
+    fn windows_start_at_multiples_of_their_length() {
         let window = Window::of(1_607_497_475_123, 120).unwrap();
         assert_eq!(window.bounds().start, "2020-12-09T07:04:00Z");
         assert_eq!(window.bounds().end, "2020-12-09T07:06:00Z");
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_an_object() {
+    fn state_is_ignored_unless_it_is_a_json_object() {
         let state = |text: &'static str| {
             state_of(&Outcome {
                 payload: text.as_bytes().into(),

@@ -43,7 +43,7 @@ impl Cursor {
         }
     }
 
-    /// The part of a time range that remains to be read. `end_ms` is exclusive.
+    /// The remainder of a time range that is still to be read. `end_ms` is exclusive.
     fn remaining(self, start_ms: Option<u64>, end_ms: Option<u64>) -> Range<EventId> {
         let (start, end) = (
             EventId::at(start_ms.unwrap_or(0)),

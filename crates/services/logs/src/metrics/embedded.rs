@@ -109,7 +109,7 @@ struct Extractor<'a> {
 }
 
 impl Extractor<'_> {
-    /// Notes an error if `part` is `None`.
+    /// Records an error if `part` is `None`.
     fn valid<T>(&mut self, part: Option<T>) -> Option<T> {
         self.has_error |= part.is_none();
         part

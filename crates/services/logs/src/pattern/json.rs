@@ -10,7 +10,7 @@ use super::scanner::Scanner;
 #[derive(Debug)]
 pub(super) struct Json(Condition<(Vec<Step>, Test)>);
 
-/// A part of a property selector.
+/// A segment of a property selector.
 #[derive(Debug)]
 pub(crate) enum Step {
     Key(String),

@@ -18,7 +18,7 @@ fn check(message: &str, matching: &[&str], other: &[&str]) {
 }
 
 #[test]
-fn terms() {
+fn term_patterns_match_unstructured_text() {
     check(
         r#"[ERROR] order 1234 "größe" failed"#,
         &[
@@ -44,7 +44,7 @@ fn terms() {
 }
 
 #[test]
-fn json() {
+fn json_patterns_match_selected_properties() {
     let document = r#"{"level":"ERROR","ms":12.5,"id":9007199254740993,"ok":false,"user":null,"a.b":1,"items":[{"sku":"ab-1"},{"sku":"cd-2"}]}"#;
     for prefix in ["", "2026-01-01T00:00:00Z\tINFO\t"] {
         check(
@@ -77,7 +77,7 @@ fn json() {
 }
 
 #[test]
-fn space_delimited() {
+fn space_delimited_patterns_match_fields() {
     check(
         r#"10.0.0.7 - [01/Jan/2026:10:00:00 +0000] "GET /cart.html HTTP/1.1" 503 2048"#,
         &[
@@ -101,7 +101,7 @@ fn space_delimited() {
 }
 
 #[test]
-fn errors_name_the_cause() {
+fn invalid_pattern_errors_report_the_cause() {
     let nested = format!("{{{}", "(".repeat(1_000));
     for (text, cause) in [
         ("\"open", "character 1: the closing quote"),

@@ -98,7 +98,8 @@ fn stream_parameters(
     }))
 }
 
-/// The parameters of one service. The old ones are dropped if the destination is now of another kind. Empty ones equal none.
+/// Merges the parameters of one service. The old ones are dropped if the destination is now of another kind. Empty
+/// parameters count as absent.
 fn service_parameters<T: Default + PartialEq>(
     old: Option<T>,
     new: Option<T>,

@@ -28,7 +28,7 @@ pub(super) fn enriched(response: &str, inputs: &[&Event]) -> Result<Vec<Event>, 
     }
     let batch_id =
         sha256_hex(String::from_iter(inputs.iter().map(|event| event.id.as_str())).as_bytes());
-    // Outputs of several keys have none, and are delivered one after another.
+    // If the inputs have different keys, the outputs have no key and are delivered sequentially.
     let key = inputs.first().and_then(|first| {
         first
             .key

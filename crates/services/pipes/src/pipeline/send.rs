@@ -24,7 +24,7 @@ const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(100), Duration
 pub(crate) enum Unsettled {
     /// An attempt failed.
     Failed(DeliveryError),
-    /// It waits for an earlier event or for its destination.
+    /// The event is waiting for an earlier event or for its destination.
     Deferred,
 }
 

@@ -19,7 +19,7 @@ use crate::pipeline::{self, Unsettled};
 
 /// Concurrent batches of one pipe.
 const BATCHES_MAX: usize = 16;
-/// The pause after a batch that delivered nothing.
+/// The delay after a batch that delivered nothing.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 /// How long messages stay in flight during an outage. SQS allows 12 hours.
 const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(11 * 3_600);

@@ -52,7 +52,8 @@ fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Op
     }
 }
 
-/// Whether a permanent error ends the retries at once. With unlimited retries, only a dead-letter destination may take the record.
+/// Whether a permanent error ends the retries immediately. With unlimited retries, it does so only if there is a
+/// dead-letter destination.
 fn ends_retries(row: &PipeRow, parameters: &Parameters, error: &DeliveryError) -> bool {
     error.is_permanent()
         && match parameters.maximum_retry_attempts {
@@ -162,7 +163,8 @@ impl ShardHandler<PipeWatch> for Handler {
 }
 
 impl Handler {
-    /// Processes the events at the indexes `lane` in batches, up to the first failure. Bisecting does not count as a failure.
+    /// Processes the events at the indexes in `key_group` in batches, up to the first failure. Bisecting does not count
+    /// as a failure.
     async fn process_lane(
         &self,
         (watch, pipe, permit): (&PipeWatch, &Arc<Pipe>, &Permit),
@@ -253,7 +255,7 @@ impl Handler {
             "payload": (event.json.len() <= DEAD_LETTER_EVENT_BYTES_MAX && !event.json.contains(['\u{FFFE}', '\u{FFFF}'])).then_some(&event.json),
         });
         let mut route = row.route(arn);
-        // A full account must not block the shard.
+        // An account at its storage quota must not block the shard.
         route.sender.may_overdraw = true;
         self.host
             .deliver(

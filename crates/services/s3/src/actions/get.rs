@@ -73,7 +73,7 @@ pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
     Ok(response)
 }
 
-/// None if the data is unreadable, or the client is gone or too slow.
+/// Returns None if the data is unreadable, or the client has disconnected or is too slow.
 async fn send(mut data: Source<'_>, sender: &FrameSender) -> Option<()> {
     let log = |error| tracing::warn!(?error, "failed to read an object; aborting the response");
     while let Some(chunk) = data.try_next().await.map_err(log).ok()? {

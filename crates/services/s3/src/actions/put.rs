@@ -67,7 +67,7 @@ pub(super) async fn copy(call: &Call<'_>) -> Result<HttpResponse> {
     }))
 }
 
-/// Whether a new object asks for a KMS key, through its request or its bucket.
+/// Whether the request or the bucket specifies a KMS key for a new object.
 pub(super) fn uses_kms(request: &Request, bucket: &Bucket) -> bool {
     let setting = request.header(ENCRYPTION_HEADER);
     let setting = setting.or_else(|| bucket.attribute(attribute::ENCRYPTION));

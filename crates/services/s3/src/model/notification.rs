@@ -11,7 +11,7 @@ use crate::error::{Code, Result, unsupported};
 use crate::protocol::xml;
 
 pub(crate) const ROOT: &str = "NotificationConfiguration";
-/// As on AWS.
+/// Rules per configuration, as on AWS.
 const RULES_MAX: usize = 100;
 /// The length of an id or an ARN. Each pending notification contains both.
 const NAME_BYTES_MAX: usize = 512;

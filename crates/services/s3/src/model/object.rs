@@ -37,7 +37,8 @@ pub(crate) struct Metadata {
     /// The content headers that were not UTF-8. Each character of their values stands for one byte.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) latin1_headers: BTreeSet<String>,
-    /// Whether the request or the bucket asked for a KMS key. A copy that does not is a change of the encryption.
+    /// Whether the request or the bucket specified a KMS key. Copying such an object without a key counts as changing
+    /// its encryption.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) uses_kms: bool,
     /// The multipart upload that created the object, so that its completion can be retried.

@@ -50,7 +50,7 @@ impl Decoder {
         }
     }
 
-    /// Consumes a part of `input`, and returns the data in it, which can be empty.
+    /// Consumes a prefix of `input`, and returns the data in it, which can be empty.
     pub(crate) fn decode(&mut self, input: &mut Bytes) -> Result<Bytes> {
         if let State::Data { remaining } = self.state {
             let data = input.split_to(remaining.min(input.len()));
@@ -103,7 +103,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// Checks that the body is complete, and returns the value of the trailer `wanted`.
+    /// Checks that the body is complete, and returns the value of the trailer `trailer_name`.
     pub(crate) fn finish(self, wanted: &str) -> Result<Option<String>> {
         if self.state != State::Trailers {
             return Err(malformed());
@@ -146,7 +146,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn framing_is_irrelevant_and_truncation_is_detected(chunks in vec(vec(any::<u8>(), 1..40), 0..5), frame_bytes in 1..50_usize, cut: usize) {
+        fn decoding_ignores_frame_boundaries_and_detects_truncation(chunks in vec(vec(any::<u8>(), 1..40), 0..5), frame_bytes in 1..50_usize, cut: usize) {
             let mut body = Vec::new();
             for chunk in &chunks {
                 body.extend([format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat());

@@ -75,7 +75,7 @@ struct Reader {
 }
 
 impl Reader {
-    /// The next slice: empty at the end, and None if its chunk is gone.
+    /// The next slice: empty at the end, and None if its chunk has been deleted.
     async fn read(&mut self) -> Result<Option<Bytes>> {
         let Some((chunk, range)) = self.slices.next() else {
             return Ok(Some(Bytes::new()));

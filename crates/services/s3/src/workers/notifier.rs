@@ -25,7 +25,7 @@ use crate::model::{from_json, keys};
 use crate::state::{NotificationCounts, S3};
 use crate::storage::bucket::{Bucket, page_of};
 
-/// Finds the backlogs of newly led partitions, and those whose wake-up was lost.
+/// The scan finds the backlogs of partitions that this node has started to lead, and those whose wake-up was lost.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// Notifications in flight to one destination.
 const BATCH_MAX: u64 = 64;

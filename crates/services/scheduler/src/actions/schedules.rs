@@ -22,7 +22,8 @@ use crate::timetable::Timetable;
 /// An invocation that is due this soon continues the request's chain, so that a function which schedules itself counts as a loop.
 /// A later one starts a new chain, as every occurrence of a recurring schedule does.
 const CHAIN_DELAY_MS_MAX: u64 = 30_000;
-/// The growth that an update which stops a schedule may cause in a full account, such as a new `ClientToken`.
+/// How much an update that stops a schedule may grow it, for example by a new `ClientToken`, in an account at its
+/// storage quota.
 const STOP_GROWTH_BYTES_MAX: u64 = 256;
 
 fn not_found(name: &str) -> Failure {
@@ -105,7 +106,8 @@ async fn check_target(
     Ok(())
 }
 
-/// The due time and the state of a new or updated schedule. An update that keeps the times also keeps a pending invocation.
+/// The due time and the state of a new or updated schedule. An update that does not change the times retains a pending
+/// invocation.
 fn plan(
     call: Call<'_>,
     schedule: &mut Schedule,
@@ -148,7 +150,7 @@ fn plan(
     Ok((due_ms.unwrap_or(0), progress))
 }
 
-/// The stored progress, if an update keeps it.
+/// The stored progress, if an update retains it.
 fn pending(blob: &Blob, timetable: &Timetable, now_ms: u64) -> Option<Progress> {
     let mut progress = Progress::decode(&*blob.value).ok()?;
     let scheduled_ms = progress.scheduled_ms();
@@ -251,7 +253,7 @@ async fn write(
     progress.last_attempt = previous.and_then(|(_, blob)| LastAttempt::after_update(&blob.value));
     let data = serde_json::to_vec(schedule).unwrap_or_default();
     let state = progress.encode_to_vec();
-    // A full account must still be able to stop a schedule.
+    // An account at its storage quota must still be able to stop a schedule.
     let stops = |(_, old): &(Schedule, Blob)| {
         old.due_at != 0 && due_at == 0 && data.len() as u64 <= old.size() + STOP_GROWTH_BYTES_MAX
     };

@@ -1,4 +1,4 @@
-//! Runs schedules under releases 2025b and 2026f. Times are `MM-DDTHH:MM` in 2027, in UTC.
+//! Runs schedules under the time zone database releases 2025b and 2026f. Times are `MM-DDTHH:MM` in 2027, in UTC.
 
 use levada_host::clock;
 use levada_types::calendar::rfc3339_ms;
@@ -25,7 +25,7 @@ fn timetables(expression: &str, zone: &str) -> [Timetable; 2] {
     [Database::legacy(), &embedded].map(|zones| Timetable::new(&schedule, zones).unwrap())
 }
 
-/// Leads the schedule's partition during `period`, and returns the occurrences that fire.
+/// Simulates the partition's leader during `period`, and returns the occurrences that fire.
 fn lead(progress: &mut Progress, timetable: &Timetable, period: [u64; 2]) -> Vec<Progress> {
     progress.recompute(timetable, period[0]);
     let mut fired = Vec::new();
@@ -38,7 +38,7 @@ fn lead(progress: &mut Progress, timetable: &Timetable, period: [u64; 2]) -> Vec
     fired
 }
 
-/// What version 0.3.0 keeps of a progress.
+/// The fields of a [`Progress`] that version 0.3.0 preserves.
 fn stored_by_legacy(occurrence_ms: u64) -> Progress {
     Progress {
         occurrence_ms,
@@ -47,7 +47,7 @@ fn stored_by_legacy(occurrence_ms: u64) -> Progress {
 }
 
 #[test]
-fn a_pending_occurrence_keeps_its_local_time() {
+fn pending_occurrence_retains_its_local_time_when_zone_rules_change() {
     #[rustfmt::skip]
     let cases = [
         // Expression, zone, creation, change of the rules, end, and all scheduled times.
@@ -145,7 +145,7 @@ fn each_occurrence_fires_once_while_leaders_alternate() {
 }
 
 #[test]
-fn a_retry_keeps_its_time_and_is_not_followed_by_the_same_occurrence() {
+fn retry_retains_its_time_and_does_not_repeat_the_occurrence() {
     for (expression, expected) in [
         ("at(2027-01-01T09:00:00)", ""),
         ("cron(0 9 * * ? *)", "01-02T09:00"),

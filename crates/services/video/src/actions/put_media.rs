@@ -170,7 +170,8 @@ impl Producer {
                 let result = self.ingest(&mut recorder, &mut lease, first, &mut body);
                 tokio::select! {
                     result = result => result,
-                    // AWS has no code for this. This one makes a producer reconnect, and that response gives the reason.
+                    // AWS has no error code for revoked access. This code makes the producer reconnect, and the next
+                    // response gives the reason.
                     _ = revoked => Err((4003, "MAX_CONNECTION_DURATION_REACHED")),
                 }
             }
@@ -273,7 +274,7 @@ impl Producer {
                 let owner = self.recording.key.account;
                 if !self.quotas.try_store(owner, 0).await {
                     self.quotas.reject_write(owner);
-                    // The producer reconnects, and that response gives the reason.
+                    // The producer reconnects, and the next response gives the reason.
                     return Err((5001, "ARCHIVAL_ERROR"));
                 }
                 if self.is_first {
@@ -319,7 +320,7 @@ impl Producer {
                     ControlFlow::Continue(())
                 };
                 self.open = None;
-                // The size is known only now. If the account is full, the next fragment is rejected.
+                // The size is known only now. If the account is at its storage quota, the next fragment is rejected.
                 let owner = self.recording.key.account;
                 self.quotas.try_store(owner, fragment.bytes as usize).await;
                 let is_last = self.is_closing || lease.is_displaced() || recorder.is_displaced();

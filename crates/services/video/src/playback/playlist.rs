@@ -148,7 +148,7 @@ impl Session {
 
     pub(crate) fn may_play(&self, fragment: &Fragment) -> bool {
         if self.mode == HLSPlaybackMode::Live {
-            // The furthest that its first playlist can have reached back.
+            // The maximum age of a fragment in the session's first playlist.
             let before_ms = (self.fragments_max as u64 + 3) * 10_000;
             return fragment.server_ms + before_ms >= self.started_ms;
         }

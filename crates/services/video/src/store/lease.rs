@@ -29,7 +29,7 @@ pub(crate) struct Lease {
 }
 
 impl Store {
-    /// Asks the stream's current producer to stop, and waits until it has.
+    /// Signals the stream's current producer to stop, and waits until it has.
     #[boxed]
     pub(crate) async fn acquire_lease(&self, key: &StreamKey) -> Lease {
         let (takeover, receiver) = watch::channel(());
@@ -66,7 +66,7 @@ impl Store {
 }
 
 impl Lease {
-    /// Resolves when a newer connection wants to take over.
+    /// Resolves when a newer connection requests a takeover.
     #[boxed]
     pub(crate) async fn displaced(&mut self) {
         // A dropped sender also means a takeover.

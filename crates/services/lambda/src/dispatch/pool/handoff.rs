@@ -1,7 +1,7 @@
 //! Passes running jobs to a function's next owner.
 //!
-//! Workers always report to the current owner. A closing pool therefore gives whoever waits for a job a [`Handoff`], with
-//! which they wait at the next pool instead.
+//! Workers always report to the current owner. A closing pool therefore returns a [`Handoff`] to each task that awaits
+//! a job, and the task uses it to continue waiting at the next pool.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(crate) struct Handoff {
     pub(crate) remaining_ms: u64,
 }
 
-/// Outcomes that overtook their handoff, by worker and job.
+/// Outcomes that arrived before their handoff, by worker and job.
 #[derive(Debug)]
 pub(super) struct EarlyResults {
     until: Instant,
@@ -117,7 +117,7 @@ impl Pool {
             if state.is_closed {
                 return Err(Interruption::Moved(handoff));
             }
-            // A worker that is known here has asked for new work without reporting this job.
+            // If this pool knows the worker, it has polled for new work without reporting this job.
             if state.workers.contains_key(&handoff.worker) || state.workers.len() >= WORKERS_MAX {
                 return Err(Interruption::Lost);
             }

@@ -35,7 +35,7 @@ impl Pool {
         self.lock().hosted.set(connection, count);
     }
 
-    /// The most jobs in flight at once since the last call.
+    /// The peak number of jobs in flight since the last call.
     pub(crate) fn take_peak_concurrency(&self) -> u64 {
         let running = self.running.load(Ordering::Relaxed);
         self.running_peak.swap(running, Ordering::Relaxed)

@@ -1,22 +1,23 @@
-//! Circles of files within a crate: a file that imports another, which imports the first, by however many steps.
+//! Limits import cycles between the files of a crate.
 //!
-//! Who changes one file of a circle has to know all of them. So a circle has at most [`FILES_MAX`] files, but for those that are
-//! listed with a reason. What a file needs is read out of its text: names that it imports from its own crate, followed
-//! through re-exports to the file that has them, and paths in its code. Tests may import what they like.
+//! Changing one file of a cycle requires understanding all of them. A cycle may therefore have at most [`FILES_MAX`]
+//! files, unless it is in [`EXCEPTIONS`], and the crates in [`ACYCLIC`] may have none. A file's dependencies are read
+//! from its text: its imports from the same crate, followed through re-exports, and the paths in its code. Tests are
+//! exempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::source::{module_of, production_code};
 
-/// Files that can be read together.
+/// Maximum number of files in a cycle.
 const FILES_MAX: usize = 6;
 
-/// (a file of the circle, its files at most, why they stay together).
+/// Larger cycles that are allowed: (one file of the cycle, its maximum number of files, the reason).
 const LARGER: &[(&str, usize, &str)] = &[
     (
         "crates/core/cluster/src/cluster.rs",
         9,
-        "so is the cluster, whose operations begin what its tasks finish",
+        "the cluster's operations start work that its background tasks finish",
     ),
     (
         "crates/platform/host/src/host.rs",
@@ -28,17 +29,17 @@ const LARGER: &[(&str, usize, &str)] = &[
 /// Crates that may have no cycle at all, neither of files nor of top-level modules.
 const ACYCLIC: &[&str] = &["core/broker"];
 
-/// A module's place in its crate, from the root; or any path into the crate.
+/// The path of a module or an item, relative to the crate root.
 type Place = Vec<String>;
 
 #[derive(Default)]
 struct Module {
     file: String,
-    /// Names that it has from elsewhere in the crate. Of a glob the name is `*` and the place.
+    /// The names that it imports from the same crate. A glob's name is `*` followed by its path.
     names: BTreeMap<String, Place>,
-    /// What it defines.
+    /// The names that it defines.
     defined: BTreeSet<String>,
-    /// What it needs, as places into the crate.
+    /// The paths in the same crate that it depends on.
     needs: Vec<Place>,
 }
 
@@ -47,7 +48,7 @@ type Modules = BTreeMap<Place, Module>;
 /// The direct imports of each file or module. Every imported name is also a key.
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
-/// Findings for files given with their texts.
+/// Checks `(path, text)` pairs, and returns the findings.
 pub(super) fn check(files: &[(String, String)]) -> Vec<String> {
     let mut crates: BTreeMap<&str, Vec<(Place, &str, &str)>> = BTreeMap::new();
     for (path, text) in files {
@@ -107,7 +108,7 @@ fn judge(circles: &[Vec<String>], larger: &[(&str, usize, &str)]) -> Vec<String>
         now.map_or(0, Vec::len) < *most
     });
     let smaller = smaller.map(|(file, ..)| {
-        format!("{file}: its import cycle has shrunk; lower its limit in xtask/src/tidy/circles.rs")
+        format!("{file}: its import cycle has shrunk; lower its limit in xtask/src/tidy/cycles.rs")
     });
     too_large.chain(smaller).collect()
 }
@@ -133,7 +134,7 @@ fn read(place: &Place, code: &str, places: &BTreeSet<&Place>) -> Module {
     let mut body = String::new();
     for statement in code.split_inclusive(';') {
         let Some(at) = statement.rfind("use ").filter(|at| {
-            // Nothing but attributes and `pub(...)` stand before it on its line.
+            // In an import, only a visibility can precede `use` on its line.
             let before = statement[..*at].rsplit('\n').next().unwrap_or("").trim();
             before.is_empty() || (before.starts_with("pub") && !before.contains('{'))
         }) else {
@@ -176,7 +177,7 @@ fn read(place: &Place, code: &str, places: &BTreeSet<&Place>) -> Module {
     module
 }
 
-/// Identifiers, and paths of them.
+/// Splits code into identifiers and paths.
 fn words(text: &str) -> Vec<String> {
     let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
     let words = text
@@ -188,7 +189,7 @@ fn words(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Each name that a `use` brings, and its path.
+/// Flattens a `use` tree into the imported names and their paths.
 fn leaves(tree: &str, before: &[String]) -> Vec<(String, Place)> {
     let tree = tree.trim();
     let parts = |text: &str| {
@@ -230,7 +231,7 @@ fn leaves(tree: &str, before: &[String]) -> Vec<(String, Place)> {
     vec![(name, path)]
 }
 
-/// A path as one from the crate's root, if it leads into the crate.
+/// Resolves a path relative to the crate root. Returns `None` if it refers to another crate.
 fn inside(from: &Place, path: &[String], places: &BTreeSet<&Place>) -> Option<Place> {
     let (mut base, mut rest) = (from.clone(), path);
     match rest.first()?.as_str() {
@@ -254,7 +255,7 @@ fn inside(from: &Place, path: &[String], places: &BTreeSet<&Place>) -> Option<Pl
     Some([&base, rest].concat())
 }
 
-/// The module that has what a path names.
+/// The module that defines the item at `path`, following at most `steps` re-exports.
 fn owner(modules: &Modules, path: &[String], steps: usize) -> Option<Place> {
     let known = (0..=path.len())
         .rev()
@@ -368,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_is_found_through_re_exports_globs_and_paths() {
+    fn cycle_is_found_through_re_exports_globs_and_paths() {
         let texts = [
             (
                 "lib",
@@ -392,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_module_and_what_it_calls_below_are_one() {
+    fn parent_and_child_form_a_cycle_only_if_both_import_each_other() {
         let below = [
             ("x/mod", "mod y;\nfn call() { y::call() }\nconst N: u8 = 1;"),
             ("x/y", "use super::N;\npub fn call() {}"),
@@ -433,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn large_circles_are_told_and_so_are_listed_ones_that_shrank() {
+    fn oversized_cycles_and_outdated_exceptions_are_reported() {
         let circle = |len: usize| vec![(0..len).map(|n| format!("{n}")).collect::<Vec<_>>()];
         assert!(judge(&circle(FILES_MAX), &[]).is_empty());
         assert!(judge(&circle(FILES_MAX + 1), &[])[0].contains("7 files form an import cycle"));

@@ -1,4 +1,4 @@
-//! The handle on queues, streams, tables and topics that the gateway uses.
+//! The handle through which services use queues, streams, tables and topics.
 
 use std::sync::{Arc, Weak};
 
@@ -20,7 +20,7 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// `router` must have been given the duties of `state`.
+    /// `router` must have been created with the hooks of `state`.
     pub fn new(router: Router, state: Arc<State>) -> Self {
         Self {
             router,
@@ -29,7 +29,7 @@ impl Broker {
         }
     }
 
-    /// The cluster's number, the same on every node and another in every cluster.
+    /// The cluster's ID, which is the same on every node and unique among clusters.
     pub fn cluster(&self) -> u64 {
         self.router.members().cluster()
     }
@@ -39,7 +39,7 @@ impl Broker {
         self.router.node()
     }
 
-    /// Restarts this node's background tasks.
+    /// The supervisor that restarts this node's background tasks.
     pub fn supervisor(&self) -> &Supervisor {
         self.router.supervisor()
     }
@@ -54,33 +54,33 @@ impl Broker {
         self.router.members().all()
     }
 
-    /// The format that all members know; while a cluster is being upgraded it is the older version's.
+    /// The newest partition format that all members support. During an upgrade, it is the older version's format.
     pub fn format(&self) -> u32 {
         self.router.catalog().group().read(|p| p.format())
     }
 
-    /// Waits until this node's copy of the catalog holds all that was acknowledged before the call.
+    /// Waits until the local catalog has every change that was acknowledged before the call.
     ///
     /// # Errors
-    /// When the catalog has no leader that answers.
+    /// The catalog's leader is unavailable.
     #[boxed]
     pub async fn catch_up_catalog(&self) -> Result<(), RouteError> {
         self.router.catch_up_catalog().await
     }
 
-    /// Counts a sample of a queue, a topic or a stream, by its number.
+    /// Records a metric sample for the queue, topic or stream with this ID.
     pub fn count(&self, counted: Counted, of: u64, value: usize) {
         self.count_each(counted, of, [value]);
     }
 
-    /// As [`Self::count`], for several samples.
+    /// Like [`Self::count`], for several samples.
     pub fn count_each(&self, counted: Counted, of: u64, values: impl IntoIterator<Item = usize>) {
         let values = values.into_iter().map(|value| value as u64);
         let counts = &self.state.counts;
         counts.add(counted, CountedOf::Number(of), values);
     }
 
-    /// Counts a sample of something that has no number.
+    /// Records a metric sample for a resource that has a name but no ID.
     pub fn count_at(&self, counted: Counted, place: &impl ToString, value: u64) {
         let counts = &self.state.counts;
         counts.add(counted, CountedOf::Place(place.to_string()), [value]);
@@ -91,7 +91,7 @@ impl Broker {
         self.router.replicas().clock().now_or_wall().as_millis()
     }
 
-    /// Cluster time, for code that needs nothing else of the broker.
+    /// The cluster clock, for code that does not otherwise need the broker.
     pub fn clock(&self) -> Clock {
         let clock = self.router.replicas().clock().clone();
         Clock::new(move || clock.now_or_wall())
@@ -102,7 +102,7 @@ impl Broker {
         let _ = self.state.arrival_observer.set(observer);
     }
 
-    /// Takes out what was counted since it was last taken.
+    /// Drains the samples that were recorded since the previous call.
     pub fn take_counts(&self) -> Vec<((Counted, CountedOf), Samples)> {
         self.state.counts.take()
     }

@@ -12,7 +12,7 @@ use crate::state::State;
 use crate::{peers, queues, resources, scrub, streams, tables, tiering};
 
 impl State {
-    /// What every node runs for queues, streams, tables and topics.
+    /// The request handlers, tasks and watcher that the router runs for the broker.
     pub fn duties(self: &Arc<Self>) -> Duties {
         let mut duties = Duties::default();
         queues::add_duties(&mut duties, self);

@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::broker::Broker;
 
-/// Limits the work that a series of elections causes.
+/// Minimum interval between full rescans, which limits the work that a series of elections causes.
 const RESCAN_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// The keys in one batch.
+/// Maximum number of keys in a batch. A larger batch becomes [`Changes::All`].
 const BATCH_ROWS_MAX: usize = 4_096;
 
 /// What has changed since a feed's previous batch.
@@ -119,7 +119,7 @@ impl Broker {
         })
     }
 
-    /// The IDs of the changed streams that exist, and that `is_selected` accepts. It runs while the catalog is locked.
+    /// The IDs of the changed streams that exist and match `is_selected`, which runs while the catalog is locked.
     pub fn changed_streams(
         &self,
         changes: &Changes,
@@ -147,7 +147,8 @@ impl Broker {
         }
     }
 
-    /// The IDs of the changed queues that exist, and whose region `is_selected` accepts. It runs while the catalog is locked.
+    /// The IDs of the changed queues that exist and whose region matches `is_selected`, which runs while the catalog is
+    /// locked.
     pub fn changed_queues(
         &self,
         changes: &Changes,

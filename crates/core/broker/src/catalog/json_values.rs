@@ -1,5 +1,5 @@
-//! Rows in JSON among the catalog's values: every node reads them without asking anybody. Each field that a later version adds
-//! to a row has a default.
+//! Typed JSON rows that are stored as catalog values, so every node reads them locally. A field that a later version
+//! adds to a row must have a default.
 
 use levada_engine::proto::{CatalogRefusal, ValueWrite};
 use levada_router::RouteError;
@@ -9,12 +9,12 @@ use thiserror::Error;
 
 use crate::broker::Broker;
 
-/// How often a change is made again when somebody else was faster.
+/// Maximum number of attempts at an update that conflicts with concurrent updates.
 const ATTEMPTS_MAX: usize = 16;
-/// Rows that are read at once.
+/// Number of rows that are read under one lock.
 const PAGE: usize = 1_000;
 
-/// A row that is kept as a value.
+/// A row that is stored as JSON in a catalog value.
 pub trait Document: Serialize + DeserializeOwned + PartialEq + Clone {
     /// The value's kind.
     const KIND: &'static str;
@@ -23,13 +23,13 @@ pub trait Document: Serialize + DeserializeOwned + PartialEq + Clone {
 /// Why a row was not changed.
 #[derive(Debug, Error)]
 pub enum DocumentError<E> {
-    /// What the change itself has against it.
+    /// The edit function returned this error.
     #[error("refused")]
     Refused(E),
-    /// The catalog does not answer, or changes too often.
+    /// The catalog is unavailable, or every attempt conflicted with another update.
     #[error(transparent)]
     Route(#[from] RouteError),
-    /// There is no more room for values.
+    /// The catalog has no space for more values.
     #[error("the cluster's metadata store is full; delete unused resources")]
     Full,
 }
@@ -60,7 +60,7 @@ pub fn decode_row<T: DeserializeOwned>(
 }
 
 impl Broker {
-    /// The row of that name, as this node knows it.
+    /// Reads a row from the local catalog. Returns `None` if it is missing or unreadable.
     pub fn document<T: Document>(&self, name: &str) -> Option<T> {
         self.try_document(name).ok()?
     }
@@ -68,14 +68,14 @@ impl Broker {
     /// Like [`Self::document`], but distinguishes an unreadable row from a missing one.
     ///
     /// # Errors
-    /// As [`decode_row`].
+    /// See [`decode_row`].
     pub fn try_document<T: Document>(&self, name: &str) -> Result<Option<T>, RouteError> {
         self.value(T::KIND, name)
             .map(|(value, _)| decode_row(T::KIND, name, &value))
             .transpose()
     }
 
-    /// Every row whose name begins so, in order of name, as this node knows them.
+    /// Lists the readable rows in the local catalog whose name starts with `prefix`, ordered by name.
     pub fn documents<T: Document>(&self, prefix: &str) -> Vec<(String, T)> {
         let mut found = Vec::new();
         let mut after: Option<String> = None;
@@ -94,10 +94,11 @@ impl Broker {
         }
     }
 
-    /// Changes the row of a name. `edit` gets what is there and gives what is to be; it runs again when somebody else was faster.
+    /// Updates a row with optimistic concurrency. `edit` maps the current row to the new row and a result, and is
+    /// called again after a conflict.
     ///
     /// # Errors
-    /// As `edit` does; or the catalog takes no change.
+    /// `edit` fails, or the catalog is unavailable or full.
     pub async fn change_document<T: Document, A, E>(
         &self,
         name: impl AsRef<str>,

@@ -19,13 +19,13 @@ const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;
 /// An account's metadata usage.
 #[derive(Clone, Copy, Debug)]
 pub struct MetadataStatus {
-    /// The estimated bytes on each node.
+    /// The estimated memory use on each node.
     pub bytes: u64,
-    /// The changes that this node has rejected.
+    /// The number of changes that this node has rejected.
     pub rejected: u64,
 }
 
-/// A change in flight.
+/// The quota that is reserved for a change in flight.
 struct Reservation<'a> {
     state: &'a State,
     charge: Charge,
@@ -40,7 +40,7 @@ impl Drop for Reservation<'_> {
 }
 
 impl Broker {
-    /// A handle whose catalog changes are admitted differently.
+    /// Returns a handle that applies `admission` to its catalog changes.
     #[must_use]
     pub fn with_admission(&self, admission: Admission) -> Self {
         Self {
@@ -116,7 +116,7 @@ impl Broker {
         Ok(self.change_catalog(command).await?.map(drop))
     }
 
-    /// The error is the account whose quota the command would exceed.
+    /// Reserves quota for a command. The error is the account whose quota the command would exceed.
     fn reserve_metadata(
         &self,
         command: &catalog::Kind,

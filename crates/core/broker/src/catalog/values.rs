@@ -1,4 +1,5 @@
-//! Small values that every node has at hand, by kind and name. Unlike what the shelf has, they are read without asking anybody.
+//! Small values in the catalog, addressed by kind and name. Unlike the shared store, they are replicated to every node
+//! and read locally.
 
 use std::time::Duration;
 
@@ -11,37 +12,37 @@ use levada_types::boxed;
 
 use crate::broker::Broker;
 
-/// How long a member may take to hear of a change. Who is cut off hears of it later.
+/// How long a write waits for members to apply the change. An unreachable member catches up later.
 const SPREAD_MAX: Duration = Duration::from_secs(2);
 
 /// The cluster's membership according to the local catalog.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MembershipView {
-    /// Increases with every change of the members.
+    /// Increases with every membership change.
     pub version: u64,
-    /// Whether this node is one of them.
+    /// Whether this node is a member.
     pub is_member: bool,
 }
 
 impl Broker {
-    /// Rises with each change of the catalog, whatever it is about.
+    /// A counter that increases with every change of the local catalog.
     #[inline]
     pub fn catalog_generation(&self) -> u64 {
         self.router.catalog().generation()
     }
 
-    /// Resolves when that is not `than` any more.
+    /// Waits until [`Self::catalog_generation`] differs from `generation`.
     #[boxed]
     pub async fn catalog_changed(&self, than: u64) {
         self.router.catalog_changed(than).await;
     }
 
-    /// Rounds of work that one node does for the whole cluster.
+    /// Drives a loop that does cluster-wide work only while this node leads the catalog.
     pub fn catalog_rounds(&self) -> CatalogRounds {
         self.router.catalog_rounds()
     }
 
-    /// Rises with each change of a value.
+    /// A counter that increases with every change of a value.
     pub fn values_version(&self) -> u64 {
         self.router
             .catalog()
@@ -60,12 +61,12 @@ impl Broker {
         }
     }
 
-    /// Whether every member knows of values. After an upgrade it takes an hour.
+    /// Whether every member supports catalog values. After an upgrade, this takes an hour.
     pub fn has_values(&self) -> bool {
         self.format() >= levada_engine::VALUES_FORMAT
     }
 
-    /// Whether the cluster has nothing that anybody made, as this node's copy of the catalog has it.
+    /// Whether the local catalog is empty: it has no resources, and no value has ever been written.
     pub fn is_blank(&self) -> bool {
         self.router.catalog().read(|catalog| {
             catalog.values_version() == 0
@@ -76,7 +77,7 @@ impl Broker {
         })
     }
 
-    /// A value and its version, as this node's copy of the catalog has them.
+    /// Reads a value and its version from the local catalog.
     pub fn value(&self, kind: &str, name: &str) -> Option<(Bytes, u64)> {
         self.router.catalog().read(|catalog| {
             let value = catalog.value(kind, name)?;
@@ -84,7 +85,7 @@ impl Broker {
         })
     }
 
-    /// Up to `max` values of a kind whose name begins with `prefix`, by name, from the first one behind `after`.
+    /// Lists up to `max` values of a kind whose names start with `prefix` and follow `after`, ordered by name.
     pub fn values(
         &self,
         kind: &str,
@@ -116,7 +117,7 @@ impl Broker {
         })
     }
 
-    /// Whether every other member, silent ones included, confirms within `timeout` that its catalog is current.
+    /// Whether every other member, including unresponsive ones, confirms within `timeout` that its catalog is current.
     #[boxed]
     pub async fn confirm_catalog_everywhere(&self, timeout: Duration) -> bool {
         let mut others = self.router.members().all();
@@ -131,7 +132,7 @@ impl Broker {
         !join_all(confirmations).await.contains(&false)
     }
 
-    /// Makes all changes of values, or none. When this answers, every member that can be reached knows of them.
+    /// Applies all writes or none. When this returns, every reachable member has applied them.
     ///
     /// # Errors
     /// The catalog has no leader, or the account has reached its metadata quota.

@@ -1,5 +1,5 @@
-//! How far readers of shards are, by reader and shard: a table of the broker's own, so that what is noted with each batch holds up
-//! nothing else.
+//! The progress of shard readers, by reader and shard. It has a separate internal table, so that the write after each
+//! batch does not delay other writes.
 
 use bytes::Bytes;
 use levada_router::RouteError;
@@ -9,11 +9,11 @@ use super::table::{Before, InternalTable, InternalWrite, PutResult};
 use crate::broker::Broker;
 
 const TABLE_NAME: &str = "checkpoints";
-/// Checkpoints that are removed at once.
+/// Number of checkpoints that one command deletes.
 const PAGE: usize = 100;
 
 impl Broker {
-    /// How far a reader is in a shard, as it has noted it.
+    /// Reads a reader's checkpoint in a shard.
     #[boxed]
     pub async fn checkpoint(&self, reader: &str, shard: &str) -> Result<Option<Bytes>, RouteError> {
         match InternalTable::open(self, TABLE_NAME).await? {
@@ -22,7 +22,7 @@ impl Broker {
         }
     }
 
-    /// Notes how far a reader is in a shard, in the place of what it has known. False, if somebody else has noted something.
+    /// Stores a reader's checkpoint in a shard if the stored value still equals `known`. Returns false if it does not.
     #[boxed]
     pub async fn set_checkpoint(
         &self,
@@ -45,7 +45,7 @@ impl Broker {
         }
     }
 
-    /// What was noted under names that follow `after`, by name.
+    /// Lists up to `max` checkpoints of a reader whose names follow `after`, ordered by name.
     #[boxed]
     pub async fn checkpoints(
         &self,
@@ -59,7 +59,7 @@ impl Broker {
         }
     }
 
-    /// Removes what a reader has noted under some names.
+    /// Deletes the checkpoints of a reader that have these names.
     #[boxed]
     pub async fn forget_checkpoints(
         &self,
@@ -79,7 +79,7 @@ impl Broker {
         table.write(changes.collect()).await.map(drop)
     }
 
-    /// Removes everything that a reader has noted.
+    /// Deletes all checkpoints of a reader.
     #[boxed]
     pub async fn remove_checkpoints(&self, reader: &str) -> Result<(), RouteError> {
         let Some(table) = InternalTable::open(self, TABLE_NAME).await? else {

@@ -1,4 +1,5 @@
-//! Key-value tables that users cannot see, and the two that several services share.
+//! Key-value tables that users cannot see. The checkpoints and the shared store are defined here, because several
+//! services use them.
 
 mod checkpoints;
 mod shared_store;

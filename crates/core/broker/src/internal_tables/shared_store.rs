@@ -1,7 +1,6 @@
-//! The shared store: small values that all nodes share and find by name, such as certificates and the endpoints of
-//! phones. Its methods and its table are called "shelf".
+//! The shared store: an internal table for small values of any service, such as certificates and mobile push endpoints.
 //!
-//! Values are kept by kind and name, and replaced as a whole. Reads return what the leader has.
+//! Values are addressed by kind and name, and replaced as a whole. Reads go to the leader.
 
 use bytes::Bytes;
 use levada_router::RouteError;
@@ -13,7 +12,7 @@ use crate::broker::Broker;
 const TABLE_NAME: &str = "shelf";
 
 impl Broker {
-    /// The value of that name, if there is one.
+    /// Reads a value.
     #[boxed]
     pub async fn get_shared(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
         match InternalTable::open(self, TABLE_NAME).await? {
@@ -22,7 +21,7 @@ impl Broker {
         }
     }
 
-    /// Stores a value in place of what is there, if `before` holds.
+    /// Creates or replaces a value, if the precondition holds.
     #[boxed]
     pub async fn put_shared(
         &self,
@@ -41,7 +40,7 @@ impl Broker {
         table.write(vec![change]).await
     }
 
-    /// Removes a value. One that is not there is no error.
+    /// Deletes a value. It succeeds if the value does not exist.
     #[boxed]
     pub async fn remove_shared(&self, kind: &str, name: &str) -> Result<(), RouteError> {
         let Some(table) = InternalTable::open(self, TABLE_NAME).await? else {
@@ -56,7 +55,7 @@ impl Broker {
         table.write(vec![change]).await.map(drop)
     }
 
-    /// Up to `max` values of a kind whose names follow `after`, by name.
+    /// Lists up to `max` values of a kind whose names follow `after`, ordered by name.
     #[boxed]
     pub async fn list_shared(
         &self,

@@ -20,32 +20,32 @@ use crate::state::metadata_quota::Admission;
 const KIND: &str = "kind";
 const NAME: &str = "name";
 const VALUE: &str = "value";
-/// Limit of bytes in one page, and in one value.
+/// Maximum size of a page, and of a value.
 const PAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// Writes up to this size may use the free-space reserve: workers must store checkpoints, or their records expire undelivered.
 const RESERVE_WRITE_BYTES_MAX: usize = 64 * 1024;
-/// Attempts to create a table while other nodes do the same.
+/// Maximum number of attempts to create a table that other nodes may be creating concurrently.
 const ATTEMPTS_MAX: usize = 4;
 
-/// What must be stored under a name for a change to be made.
+/// The condition that the stored value must meet for a write to be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Before {
-    /// Anything, or nothing.
+    /// The write is unconditional.
     Anything,
-    /// Nothing.
+    /// No value is stored.
     Nothing,
-    /// This value.
+    /// The stored value equals this one.
     Value(Bytes),
 }
 
-/// The result of a change.
+/// The result of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PutResult {
-    /// The change was made.
+    /// The write was applied.
     Done,
-    /// The condition did not hold: something else is stored.
+    /// The precondition failed.
     Changed,
-    /// It is too large, or there is no more room.
+    /// The value is too large, or the partition has no space for more items.
     Full,
 }
 

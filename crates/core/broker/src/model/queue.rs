@@ -1,4 +1,4 @@
-//! A queue as the broker and the gateway see it: the catalog's row with its settings parsed once.
+//! A queue with its settings, parsed from the catalog row, and the types of a receive.
 
 use std::collections::BTreeMap;
 
@@ -8,60 +8,60 @@ use levada_types::{
     AccountId, PartitionId, QueueArn, QueueId, QueueName, Receipt, Region, Timestamp,
 };
 
-/// One version of one queue; replaced as a whole when the catalog changes.
+/// An immutable version of a queue.
 #[derive(Clone, Debug)]
 pub struct Queue {
-    /// Its number, never reused.
+    /// The ID, which is never reused.
     pub id: QueueId,
-    /// Rises with each change of its attributes.
+    /// Increases with every change of the attributes.
     pub version: u64,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
-    /// The region it was made in.
+    /// The region.
     pub region: Region,
-    /// Its name.
+    /// The name.
     pub name: QueueName,
-    /// Its ARN, which policies are asked about at each request.
+    /// The ARN, formatted in advance because every request is authorized against it.
     pub arn: Box<str>,
     /// Attributes as they were set, verbatim; defaults are not filled in.
     pub attributes: BTreeMap<String, String>,
-    /// Tags.
+    /// The tags.
     pub tags: BTreeMap<String, String>,
-    /// The partitions that hold its parts.
+    /// The partitions that store its messages.
     pub partitions: Vec<PartitionId>,
-    /// When it was made.
+    /// The creation time.
     pub created_at: Timestamp,
-    /// When its attributes last changed.
+    /// The time of the last change of the attributes.
     pub modified_at: Timestamp,
-    /// When it was last purged; zero if never.
+    /// The time of the last purge, or zero.
     pub purged_at: Timestamp,
-    /// The attributes that a request needs, parsed.
+    /// The parsed attributes that requests need.
     pub settings: QueueSettings,
-    /// The subscription whose delivery queue this is. No user sees such a queue.
+    /// For a delivery queue, the ID of its subscription. Delivery queues are hidden from users.
     pub subscription: Option<u64>,
 }
 
-/// The attributes that a request needs, with AWS's defaults.
+/// The parsed attributes that requests need, with AWS's defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueSettings {
-    /// First in, first out.
+    /// Whether this is a FIFO queue.
     pub fifo: bool,
-    /// FIFO: the SHA-256 of the body is the deduplication id when none is given.
+    /// FIFO: the deduplication ID defaults to the SHA-256 of the body.
     pub content_based_deduplication: bool,
-    /// FIFO: deduplication ids are told apart by group.
+    /// FIFO: deduplication IDs are scoped to the message group.
     pub deduplicate_by_group: bool,
-    /// Bytes of a message's body and attributes.
+    /// Maximum size of a message's body and attributes.
     pub message_size_max_bytes: u32,
-    /// Wait of a receive that names none.
+    /// The default wait time of a receive.
     pub wait_time_secs: u32,
-    /// Visibility timeout of a receive that names none.
+    /// The default visibility timeout of a receive.
     pub visibility_timeout_secs: u32,
-    /// Delay of a message that names none.
+    /// The default delay of a message.
     pub delay_secs: u32,
 }
 
 impl Queue {
-    /// From the catalog's row; `None` if the row's names are not valid, which whoever writes rows prevents.
+    /// Parses a catalog row. Returns `None` for an invalid account, region or name, which writers never store.
     pub fn from_row(row: &QueueRow) -> Option<Self> {
         let arn = QueueArn {
             region: row.region.parse().ok()?,
@@ -87,7 +87,7 @@ impl Queue {
     }
 }
 
-/// The partitions that a receive may find messages in.
+/// The partitions in which a receive may find messages, with the ID and version of their queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Parts {
     pub(crate) id: QueueId,
@@ -109,8 +109,8 @@ impl Queue {
         self.settings.fifo && self.partitions.len() > 1
     }
 
-    /// The sequence number of the FIFO message at a position of one part. It is unique in the queue, increases within
-    /// each part, and equals the position if the queue has one part.
+    /// The sequence number of the FIFO message at a position in a partition. It is unique in the queue, increases
+    /// within each partition, and equals the position if the queue has one partition.
     pub fn sequence(&self, partition: PartitionId, position: u64) -> u64 {
         let index = self.partitions.iter().position(|part| *part == partition);
         position
@@ -118,8 +118,8 @@ impl Queue {
             .saturating_add(index.unwrap_or(0) as u64)
     }
 
-    /// The part for a message that may go to any: of a FIFO queue the one that has the message's group, of a standard
-    /// queue the next in turn.
+    /// Chooses the partition for a message: by message group for a FIFO queue, and round-robin by `rotation` for a
+    /// standard queue.
     pub fn partition_for(&self, group: &str, turn: u64) -> Option<PartitionId> {
         if self.settings.fifo {
             let parts: Vec<u32> = self.partitions.iter().map(|p| p.0).collect();
@@ -161,20 +161,20 @@ impl QueueSettings {
     }
 }
 
-/// What a receive asks for.
+/// The parameters of a receive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceiveOptions {
-    /// 1 to 10.
+    /// Maximum number of messages, from 1 to 10.
     pub messages_max: u32,
-    /// Instead of the queue's visibility timeout, in milliseconds.
+    /// Overrides the queue's visibility timeout.
     pub visibility_timeout_ms: Option<u64>,
-    /// FIFO: 16 bytes of a receive attempt id's hash.
+    /// FIFO: 16 bytes of the hash of the receive attempt ID.
     pub attempt: Option<[u8; 16]>,
-    /// For how long to wait for a first message, in milliseconds.
+    /// How long to wait for the first message.
     pub wait_ms: u64,
 }
 
-/// What a receive got.
+/// The result of a receive.
 #[derive(Clone, Debug, Default)]
 pub struct Received {
     /// The messages, each claimed for the caller.
@@ -186,23 +186,23 @@ pub struct Received {
 /// One claimed message.
 #[derive(Clone, Debug)]
 pub struct ReceivedMessage {
-    /// What the receipt handle stands for.
+    /// The decoded receipt handle.
     pub receipt: Receipt,
-    /// How often it was received, this time and those before it became a dead letter included.
+    /// The number of receives, including this one and those before the message became a dead letter.
     pub receive_count: u32,
-    /// When it was first received.
+    /// The time of the first receive.
     pub first_received_at: Timestamp,
     /// The stored message.
     pub record: Record,
 }
 
-/// How many messages a queue holds, over all its parts.
+/// The number of messages in a queue, by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueCounts {
-    /// Can be received.
+    /// Available to a receive.
     pub ready: u64,
-    /// Claimed.
+    /// Received, but neither deleted nor visible again.
     pub in_flight: u64,
-    /// Delayed.
+    /// Not available until their delay ends.
     pub delayed: u64,
 }

@@ -3,21 +3,21 @@
 use levada_engine::proto::{ShardRow, StreamRow};
 use levada_types::{AccountId, QueueId, Region, Timestamp};
 
-/// One version of one stream; replaced as a whole when the catalog changes.
+/// An immutable version of a stream.
 #[derive(Clone, Debug)]
 pub struct Stream {
-    /// The catalog's row.
+    /// The catalog row.
     pub row: StreamRow,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
-    /// The region it was made in.
+    /// The region.
     pub region: Region,
     /// Open shards, sorted: the first hash key of each, and its index in the row.
     open: Vec<(u128, usize)>,
 }
 
 impl Stream {
-    /// From the catalog's row; `None` if its names are not valid, which whoever writes rows prevents.
+    /// Parses a catalog row. Returns `None` for an invalid account or region, which writers never store.
     pub fn from_row(row: StreamRow) -> Option<Self> {
         let mut open: Vec<(u128, usize)> = row
             .shards
@@ -35,34 +35,34 @@ impl Stream {
         })
     }
 
-    /// When it was made.
+    /// The creation time.
     pub fn created_at(&self) -> Timestamp {
         Timestamp::from_millis(self.row.created_at)
     }
 
-    /// The open shard that a hash key falls to.
+    /// The open shard whose range contains a hash key.
     pub fn shard_for(&self, hash: u128) -> Option<&ShardRow> {
         let after = self.open.partition_point(|(first, _)| *first <= hash);
         let (_, place) = self.open.get(after.checked_sub(1)?)?;
         self.row.shards.get(*place)
     }
 
-    /// A shard that users can see, by its number.
+    /// The shard with this number, unless it is still pending.
     pub fn shard(&self, number: u32) -> Option<&ShardRow> {
         self.shards().find(|shard| shard.number == number)
     }
 
-    /// The shards that users can see, by number.
+    /// The shards that are not pending, ordered by number.
     pub fn shards(&self) -> impl DoubleEndedIterator<Item = &ShardRow> {
         self.row.shards.iter().filter(|shard| !shard.pending)
     }
 
-    /// Its open shards, by hash key.
+    /// The open shards, ordered by hash key.
     pub fn open_shards(&self) -> impl ExactSizeIterator<Item = &ShardRow> {
         self.open.iter().map(|(_, place)| &self.row.shards[*place])
     }
 
-    /// The shards that users can see and that came out of this one, by number.
+    /// The child shards of a shard that are not pending, ordered by number.
     pub fn children(&self, number: u32) -> impl Iterator<Item = &ShardRow> {
         let number = Some(number);
         self.shards()
@@ -70,7 +70,7 @@ impl Stream {
     }
 }
 
-/// Whether a shard takes records. A parent counts as open until its children take over.
+/// Whether a shard accepts records. A parent counts as open until its children take over.
 pub(crate) fn is_open(shard: &ShardRow) -> bool {
     !shard.pending && shard.end == 0
 }
@@ -80,7 +80,7 @@ pub fn hash_of(bytes: &[u8]) -> u128 {
     bytes.try_into().map_or(0, u128::from_be_bytes)
 }
 
-/// The number of a shard's log, as the engine knows it.
+/// The ID of a shard's log in the engine.
 pub(crate) fn log_of(shard: &ShardRow) -> QueueId {
     QueueId(shard.log)
 }

@@ -6,19 +6,19 @@ use levada_types::{AccountId, PartitionId, Region};
 /// First character of the name of an internal table.
 pub(crate) const MARK: char = ':';
 
-/// One version of one table; replaced as a whole when the catalog changes.
+/// An immutable version of a table.
 #[derive(Clone, Debug)]
 pub struct Table {
-    /// The catalog's row.
+    /// The catalog row.
     pub row: TableRow,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
-    /// The region it was made in.
+    /// The region.
     pub region: Region,
 }
 
 impl Table {
-    /// From the catalog's row; `None` if its names are not valid, which whoever writes rows prevents.
+    /// Parses a catalog row. Returns `None` for an invalid account or region, which writers never store.
     pub fn from_row(row: TableRow) -> Option<Self> {
         Some(Self {
             account: row.account.parse().ok()?,
@@ -33,7 +33,7 @@ impl Table {
     }
 }
 
-/// Whether a table is one of the broker's own.
+/// Whether this is the name of an internal table.
 pub(crate) fn is_own(name: &str) -> bool {
     name.starts_with(MARK)
 }

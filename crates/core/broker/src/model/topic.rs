@@ -3,27 +3,27 @@
 use levada_engine::proto::TopicRow;
 use levada_types::{AccountId, PartitionId, Region};
 
-/// One version of one topic; replaced as a whole when the catalog changes.
+/// An immutable version of a topic.
 #[derive(Clone, Debug)]
 pub struct Topic {
-    /// The catalog's row.
+    /// The catalog row.
     pub row: TopicRow,
-    /// The account that owns it.
+    /// The owning account.
     pub account: AccountId,
-    /// The region it was made in.
+    /// The region.
     pub region: Region,
     pub(crate) partitions: Vec<PartitionId>,
 }
 
 impl Topic {
-    /// Its ARN.
+    /// Formats the topic's ARN.
     pub fn arn(&self) -> String {
         let (region, account, name) = (&self.region, self.account, &self.row.name);
         let partition = region.partition();
         format!("arn:{partition}:sns:{region}:{account}:{name}")
     }
 
-    /// From the catalog's row; `None` if its names are not valid, which whoever writes rows prevents.
+    /// Parses a catalog row. Returns `None` for an invalid account or region, which writers never store.
     pub fn from_row(row: TopicRow) -> Option<Self> {
         Some(Self {
             account: row.account.parse().ok()?,
@@ -33,12 +33,12 @@ impl Topic {
         })
     }
 
-    /// First in, first out.
+    /// Whether this is a FIFO topic.
     pub fn is_fifo(&self) -> bool {
         self.row.name.ends_with(".fifo")
     }
 
-    /// The partitions that hold its parts.
+    /// The partitions that store its messages.
     pub fn partitions(&self) -> &[PartitionId] {
         &self.partitions
     }

@@ -1,5 +1,6 @@
-//! Homes: some things are kept in the memory of one node, such as who waits to run a function. It is the node that leads the
-//! partition which the thing's name gives, so every node finds it, and another takes over when it is lost.
+//! Calls to owner nodes. Some state, such as the workers that wait for a function's invocations, is held in the memory
+//! of one node. That owner is the leader of the partition that the resource's name hashes to, so every node can find it
+//! and a new leader takes over after a failure.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,27 +16,28 @@ use tokio::time::Instant;
 use crate::broker::Broker;
 use crate::state::peer_handlers::{HomeAnswer, HomeKind, Homes};
 
-/// How long a home may be without a leader before its asker is told.
+/// How long a call waits for the partition to have a leader.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
-/// Between two looks while the leader that is known says that it is none.
+/// Delay before a retry if the last known leader is unreachable or no longer leads.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 impl Broker {
-    /// Answers from now on what is asked of homes of a kind that are here.
+    /// Sets the handler for requests about the resources of a kind that this node owns.
     pub fn answer_at_home(&self, kind: HomeKind, answer: HomeAnswer) {
         self.state.homes.set(kind, answer);
     }
 
-    /// The partition whose leader is the home of that name.
+    /// The partition whose leader owns the resource with this name.
     pub fn home_of(&self, name: &str) -> PartitionId {
         let partitions: Vec<u32> = self.router.open_partitions().iter().map(|p| p.0).collect();
         partition_of_group(name, &partitions).unwrap_or(PartitionId::CATALOG)
     }
 
-    /// Asks the home in a partition, which may take its time. What was asked may have been done although it fails, but not twice.
+    /// Sends a request to the leader of `partition`. The request is executed at most once, but may have been executed
+    /// even if the call fails.
     ///
     /// # Errors
-    /// There is no leader, or it was lost before it answered.
+    /// The partition has no leader, or the leader failed before it responded.
     #[boxed]
     pub async fn ask_home(
         &self,
@@ -68,7 +70,7 @@ impl Broker {
                 );
                 match called.await {
                     Ok(answer) => return Ok(answer),
-                    // It has surely not begun.
+                    // The request was not executed, so it is safe to retry.
                     Err(CallError::Unreachable { sent: false }) => {}
                     Err(CallError::Remote(refusal))
                         if [NOT_LEADER, NOT_A_MEMBER].contains(&refusal.code) => {}
@@ -89,7 +91,7 @@ impl Broker {
     }
 }
 
-/// Registers the answer to other nodes.
+/// Registers the handler of peers' calls to an owner.
 pub(super) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
     duties.answer(method::HOME, homes, |router, homes, question| async move {
         let mut body = question.body;
@@ -99,7 +101,7 @@ pub(super) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
             ));
         }
         let kind = body.split_to(1)[0];
-        // A node that is starting leads nothing that anybody could have a home in yet.
+        // A node that is still starting has no handler yet, so the caller must retry.
         let answer = homes.answer(kind).ok_or_else(not_leader)?;
         router
             .led_by_watch(question.partition)

@@ -1,4 +1,4 @@
-//! How many messages the parts of a queue hold, as their leaders know them.
+//! Reads the message counts of queue partitions from their leaders.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::model::QueueCounts;
 
 impl Broker {
-    /// Counts of one part, from its leader; from this node's replica if the leader does not answer.
+    /// The counts of a queue partition from its leader, or from the local replica if the leader does not respond.
     pub(crate) async fn counts_of(
         &self,
         queue: QueueId,
@@ -51,7 +51,8 @@ impl Broker {
     }
 }
 
-/// Counts of one part from this node's replica. A leader first applies what is due, such as ended delays.
+/// The counts of a queue partition from the local replica. A leader first applies due timers, such as the ends of
+/// delays.
 async fn counts_here(router: &Router, queue: QueueId, partition: PartitionId) -> QueueCounts {
     let Some(route) = router.route(partition) else {
         return QueueCounts::default();
@@ -63,7 +64,7 @@ async fn counts_here(router: &Router, queue: QueueId, partition: PartitionId) ->
         && !group.leads_with_all_applied()
         && let Ok(index) = group.read_index().await
     {
-        // A new leader may not have applied yet what was committed before it.
+        // A new leader may not have applied the entries of earlier terms yet.
         group.wait_applied(index, Duration::from_secs(1)).await;
     }
     route.let_time_pass(&group).await;
@@ -77,7 +78,7 @@ async fn counts_here(router: &Router, queue: QueueId, partition: PartitionId) ->
     })
 }
 
-/// Answers another node that counts a queue's messages.
+/// Handles a peer's request for the counts of a queue partition.
 pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
     let request = proto::CountsRequest::decode(question.body).map_err(malformed)?;
     let partition = question.partition;

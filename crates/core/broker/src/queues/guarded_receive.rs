@@ -1,4 +1,5 @@
-//! Received messages on their way to a consumer. They count as received only when they are handed over (ADR 84).
+//! Claimed messages that have not reached the consumer yet. They count as received only when the receive is confirmed
+//! (ADR 84).
 
 use levada_engine::proto::{ReceiveOutcome, Record, Resolution};
 use levada_router::ClaimGuard;
@@ -12,12 +13,13 @@ use crate::model::{Received, ReceivedMessage};
 pub struct GuardedReceive {
     /// The messages.
     pub received: Received,
-    /// Their claims.
+    /// The guard of their claims.
     pub claims: ClaimGuard,
 }
 
 impl GuardedReceive {
-    /// Converts one part's outcome. Unreadable messages are left out, and stay hidden so that they do not block others.
+    /// Converts the outcome of one partition. Unreadable messages are omitted, and stay hidden so that they do not
+    /// block others.
     pub(super) fn new(
         partition: PartitionId,
         (part, mut claims): (ReceiveOutcome, ClaimGuard),
@@ -26,14 +28,14 @@ impl GuardedReceive {
         let messages = part.claimed.into_iter().filter_map(|claimed| {
             let is_of_stream = claimed.log != 0;
             let record = match claimed.record {
-                // The caller reads it.
+                // The caller reads the record from the shard.
                 None if is_of_stream => Record::default(),
                 None => {
                     has_gap = true;
                     claims.resolve(0, claimed.position, Resolution::Uncount);
                     return None;
                 }
-                // It could overtake an unreadable message of its group.
+                // This message could overtake an unreadable message of its group.
                 Some(record) if has_gap && !record.group.is_empty() => {
                     claims.resolve(0, claimed.position, Resolution::Release);
                     return None;
@@ -53,7 +55,7 @@ impl GuardedReceive {
                     generation,
                 },
                 receive_count: claimed.receive_count.saturating_add(record.received_before),
-                // Of a dead letter: when it was first received from its source queue.
+                // A dead letter retains the time of its first receive from the source queue.
                 first_received_at: Timestamp::from_millis(match record.first_received_at {
                     0 => claimed.first_received_at,
                     before => before,

@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::model::{Queue, QueueCounts};
 
 impl Broker {
-    /// The queue of that name; asks the catalog's leader before it says that there is none.
+    /// Finds a queue by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
     pub async fn find_queue(
         &self,
@@ -29,7 +29,7 @@ impl Broker {
         self.router.find_in_catalog(|| self.known_queue(&key)).await
     }
 
-    /// The queue of that name in this node's copy of the catalog.
+    /// Finds a queue by name in the local catalog.
     pub fn known_queue(&self, key: &(AccountId, Region, QueueName)) -> Option<Arc<Queue>> {
         let (account, region, name) = key;
         let read = |catalog: &levada_engine::Catalog| {
@@ -40,18 +40,19 @@ impl Broker {
         self.state.queues.by_name.get(catalog, key, read)
     }
 
-    /// The queue of that number in this node's copy of the catalog.
+    /// Finds a queue by ID in the local catalog.
     pub fn queue(&self, id: QueueId) -> Option<Arc<Queue>> {
         self.state.queues.numbered(self.router.catalog(), id)
     }
 
-    /// Whether an account has so many queues or more, in this node's copy of the catalog.
+    /// Whether an account has at least `count` queues in the local catalog.
     pub fn has_queues(&self, account: AccountId, count: usize) -> bool {
         let (catalog, account) = (self.router.catalog(), account.to_string());
         catalog.read(|catalog| catalog.has_queues(&account, count))
     }
 
-    /// Queues of an account and region whose names begin with `prefix` and follow `after`, by name.
+    /// Lists up to `max` queues of an account and region whose names start with `prefix` and follow `after`, ordered by
+    /// name.
     pub fn queues(
         &self,
         account: AccountId,
@@ -68,7 +69,7 @@ impl Broker {
         to_queues(&rows)
     }
 
-    /// Queues whose redrive policy names `target`, that follow `after`, by name.
+    /// Lists up to `max` queues whose redrive policy names `target` and whose names follow `after`, ordered by name.
     pub fn dead_letter_sources(
         &self,
         target: QueueId,
@@ -85,7 +86,7 @@ impl Broker {
         to_queues(&rows)
     }
 
-    /// Creates the queue and configures its parts; `partitions` of the command is filled in here.
+    /// Creates a queue and configures its partitions. The command's `partitions` field is overwritten.
     #[boxed]
     pub async fn create_queue(&self, mut command: CreateQueue) -> Change<Arc<Queue>> {
         let single = command.name.ends_with(".fifo") && !self.should_spread(&command);
@@ -100,7 +101,7 @@ impl Broker {
         self.configure_queue(&row).await
     }
 
-    /// Sets attributes (an empty value removes one) and configures the queue's parts anew.
+    /// Sets attributes and reconfigures the queue's partitions. An empty value removes an attribute.
     #[boxed]
     pub async fn set_queue_attributes(
         &self,
@@ -123,7 +124,7 @@ impl Broker {
         self.configure_queue(&row).await
     }
 
-    /// Deletes the queue; its partitions' leaders drop what it held when they see that in the catalog.
+    /// Deletes a queue. The leaders of its partitions drop its messages when they see the change in the catalog.
     #[boxed]
     pub async fn delete_queue(&self, queue: &Queue) -> Change<()> {
         self.update_catalog(catalog::Kind::DeleteQueue(DeleteQueue {
@@ -152,10 +153,10 @@ impl Broker {
         .await
     }
 
-    /// Deletes all messages; refused within 60 s of the last purge.
+    /// Deletes all messages. It is rejected within 60 s of the previous purge.
     #[boxed]
     pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
-        // The queue may have gained parts since the caller found it.
+        // The queue may have gained partitions since the caller found it.
         let row = match self
             .change_catalog(catalog::Kind::NotePurge(NotePurge { queue: queue.id.0 }))
             .await?
@@ -167,7 +168,7 @@ impl Broker {
         self.purge_parts(queue, &partitions).await.map(Ok)
     }
 
-    /// Deletes all messages in some parts of a queue, regardless of earlier purges.
+    /// Deletes all messages in some partitions of a queue, regardless of earlier purges.
     #[boxed]
     pub async fn purge_parts(
         &self,
@@ -181,7 +182,7 @@ impl Broker {
         futures::future::try_join_all(purges).await.map(drop)
     }
 
-    /// Counts over all parts, as their leaders know them.
+    /// Sums the message counts that the leaders of the queue's partitions report.
     #[boxed]
     pub async fn counts(&self, queue: &Arc<Queue>) -> Result<QueueCounts, RouteError> {
         let current = Current(self, queue).parts();
@@ -198,7 +199,7 @@ impl Broker {
         Ok(sum)
     }
 
-    /// Starts a move task; `to_move` is filled in here.
+    /// Starts a move task. The command's `to_move` field is overwritten.
     #[boxed]
     pub async fn start_move_task(&self, mut command: StartMoveTask) -> Change<MoveTaskRow> {
         if let Some(source) = self.queue(QueueId(command.source)) {
@@ -228,7 +229,7 @@ impl Broker {
         })
     }
 
-    /// A move task by its number.
+    /// Finds a move task by ID.
     pub fn move_task(&self, task: u64) -> Option<MoveTaskRow> {
         self.router
             .catalog()
@@ -239,8 +240,8 @@ impl Broker {
         let Some(queue) = Queue::from_row(row).map(Arc::new) else {
             return Ok(Err(CatalogRefusal::Unspecified));
         };
-        // A part whose leader cannot be reached now is configured later: by its leader when that sees the catalog, or
-        // by the first request that finds it out of date.
+        // A partition whose leader is unreachable is configured later: when its leader sees the change in the catalog,
+        // or by the first request that finds it out of date.
         let parts = queue
             .partitions
             .iter()
@@ -249,8 +250,8 @@ impl Broker {
         Ok(Ok(queue))
     }
 
-    /// Has a partition apply a command on a queue, or on another source of messages; configures that there first if
-    /// needed.
+    /// Proposes a command for a queue or another message source. If the partition's configuration is outdated, updates
+    /// it and retries.
     pub(crate) async fn on_queue(
         &self,
         queue: &dyn Source,
@@ -269,7 +270,7 @@ impl Broker {
         Err(RouteError::Unavailable)
     }
 
-    /// Configures the queue in a partition that did not know it, or only an older version of it.
+    /// Configures a queue in a partition that lacks it or has an older version of it.
     pub(crate) async fn bring_queue_up(
         &self,
         queue: QueueId,

@@ -1,6 +1,8 @@
-//! A receive that waits for its first message: it alternates between a round of claims and a wait for a wake-up.
+//! A receive that waits for its first message. It alternates between trying to claim in each partition and waiting for
+//! a wake-up.
 //!
-//! While it waits, a poll offers a standing claim, which a send through this node adds to its own proposal (ADR 71).
+//! While it waits, a poll registers a pending receive, which a send through this node adds to its own proposal (ADR
+//! 71).
 
 use std::pin::pin;
 use std::time::Duration;
@@ -14,7 +16,8 @@ use super::messages::{Source, claim_command, next_of};
 use crate::broker::Broker;
 use crate::model::ReceiveOptions;
 
-/// A poll on several parts first relies on the local replicas. These may lag, so after this time it queries the leaders.
+/// A poll on several partitions first relies on the local replicas. These may lag, so after this time it queries the
+/// leaders.
 const QUERY_LEADERS_AFTER: Duration = Duration::from_millis(250);
 
 /// The reason why a poll stopped waiting.
@@ -91,7 +94,7 @@ impl Broker {
                 // The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
                 return Ok(GuardedReceive::default());
             }
-            // The poll has ignored the wake-ups of a part with a late claim.
+            // The poll has ignored the wake-ups of a partition with a late claim.
             skip_empty = !matches!(event, Event::LateClaim | Event::TimedOut);
         }
     }

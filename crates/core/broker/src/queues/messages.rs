@@ -20,15 +20,15 @@ use super::guarded_receive::GuardedReceive;
 use crate::broker::Broker;
 use crate::model::{Parts, Queue, ReceiveOptions, Received};
 
-/// When a partition has had no live leader for this long, a receive goes on to the queue's other parts.
+/// When a partition has had no live leader for this long, a receive moves on to the queue's other partitions.
 const RECEIVE_FAILOVER: Duration = Duration::from_millis(120);
 
-/// What messages are received from: a queue, a part of one, or a queue on a stream.
+/// A source of messages for a receive: a queue, a single queue partition, or a queue on a stream.
 pub(crate) trait Source: Sync {
-    /// Its number, and the partitions that may have messages. Called again for each round.
+    /// The source's ID and the partitions that may have messages. A long poll calls it again for each pass.
     fn parts(&self) -> Parts;
 
-    /// Configures it in a partition that did not know it, or only an older version of it.
+    /// Configures the source in a partition that lacks it or has an older version of it.
     fn bring_up<'a>(
         &'a self,
         broker: &'a Broker,
@@ -50,7 +50,7 @@ impl Source for Queue {
     }
 }
 
-/// A queue with the parts that it has now. A worker or a long poll can hold a [`Queue`] from before it grew.
+/// A queue with its current partitions. A worker or a long poll can hold a [`Queue`] from before partitions were added.
 pub(super) struct Current<'a>(pub(super) &'a Broker, pub(super) &'a Queue);
 
 impl Source for Current<'_> {
@@ -73,16 +73,16 @@ impl Source for Current<'_> {
     }
 }
 
-/// A claim of a poll at a part whose leader was lost before it answered. It may still be applied, so a long poll
-/// keeps waiting for its result. Dropping it releases its messages.
+/// A claim in a partition whose leader failed before it responded. The claim may still be applied, so a long poll
+/// continues to wait for its result. Dropping it releases its messages.
 pub(super) type LateClaim<'a> = (PartitionId, BoxFuture<'a, Result<PartClaims, RouteError>>);
 
-/// What a receive has claimed in one part.
+/// The messages that a receive has claimed in one partition.
 pub(super) type PartClaims = (ReceiveOutcome, ClaimGuard);
 
 impl Broker {
-    /// Stores messages; answers when they are on the disks of a majority. For a FIFO queue, each returned position is a
-    /// [`Queue::sequence`].
+    /// Stores messages, and returns when they are on the disks of a majority. For a FIFO queue, each returned position
+    /// is a [`Queue::sequence`].
     #[boxed]
     pub async fn send(
         &self,
@@ -101,8 +101,8 @@ impl Broker {
             config_version: queue.version,
             messages,
         };
-        // Once a part may have the messages, the send is finished there, whatever elections take place: the lane's
-        // numbers keep them from being stored twice in that part, but not in two parts. Only later sends go elsewhere.
+        // Once a partition may have the messages, the send must finish there, even across elections. The proposal's
+        // sequence number prevents duplicates within a partition, but not between two. Only later sends fail over.
         let partition = self.router.part_for_send(&queue.partitions)?;
         match self
             .on_queue(queue.as_ref(), partition, command::Kind::Send(send))
@@ -131,7 +131,7 @@ impl Broker {
             .await)
     }
 
-    /// Claims messages, waiting for a first one if asked. Dropping the future or its result releases them.
+    /// Claims messages, and waits up to `wait_ms` for the first one. Dropping the future or its result releases them.
     #[boxed]
     pub async fn receive_guarded(
         &self,
@@ -147,7 +147,7 @@ impl Broker {
         self.receive_from(&Current(self, queue), options).await
     }
 
-    /// As [`Self::receive_guarded`], from any source.
+    /// Like [`Self::receive_guarded`], from any source.
     pub(crate) async fn receive_from(
         &self,
         source: &dyn Source,
@@ -160,8 +160,8 @@ impl Broker {
         self.long_poll(source, &options).await
     }
 
-    /// One round over the queue's parts, except those with a late claim. With `skip_empty`, a part is skipped if its local
-    /// replica has nothing to claim. That replica wakes a poll when it applies a message.
+    /// Makes one pass over the queue's partitions, except those with a late claim. With `skip_empty`, a partition is
+    /// skipped if its local replica has nothing to claim. That replica wakes the poll when it applies a message.
     pub(super) async fn claim<'a>(
         &'a self,
         source: &'a dyn Source,
@@ -189,7 +189,7 @@ impl Broker {
                 Box::pin(self.claim_from(source, queue, route.clone(), options));
             let answer = tokio::select! {
                 answer = &mut claiming => answer,
-                // Only with several parts: the others can be asked meanwhile.
+                // Failing over only helps if there is another partition to try.
                 () = leader_is_lost(&route), if several => {
                     late.push((partition, claiming));
                     Err(RouteError::Unavailable)
@@ -207,7 +207,8 @@ impl Broker {
                 return Ok(received);
             }
         }
-        // One node may have led them all. Then the first part that has a leader again answers for the queue.
+        // The failed node may have led every partition. Then use the result of the first partition that has a leader
+        // again.
         while !answered && !late.is_empty() {
             let (partition, answer) = next_of(late).await;
             match answer {
@@ -232,7 +233,7 @@ impl Broker {
         options: &ReceiveOptions,
     ) -> Result<PartClaims, RouteError> {
         let command = claim_command(queue, version, options);
-        // A repeated attempt is answered with messages in flight, so it is proposed even when nothing is claimable.
+        // A repeated receive attempt returns messages in flight, so it is proposed even when nothing is claimable.
         let claims_from = if options.attempt.is_some() {
             0
         } else {
@@ -252,7 +253,7 @@ impl Broker {
         Err(RouteError::Unavailable)
     }
 
-    /// Whether a part may hold a message that can be claimed.
+    /// Whether a partition may have a claimable message of the queue. It is true if there is no local replica to check.
     pub(super) fn may_hold(&self, queue: QueueId, partition: PartitionId) -> bool {
         let Some(route) = self.router.route(partition) else {
             return false;
@@ -267,7 +268,7 @@ impl Broker {
         })
     }
 
-    /// The parts in the order in which they are asked: mostly those first that this node leads.
+    /// The partitions in the order in which a receive tries them. Those that this node leads usually come first.
     fn parts_for_receive(&self, queue: &Parts) -> Vec<PartitionId> {
         let mut parts = queue.partitions.clone();
         let distance = |partition| match self.router.route(partition) {
@@ -278,7 +279,7 @@ impl Broker {
         parts
     }
 
-    /// Deletes the messages of the receipts; results are in their order.
+    /// Deletes messages. The results are in the order of the receipts.
     #[boxed]
     pub async fn delete(
         &self,
@@ -342,7 +343,7 @@ impl Broker {
         self.resolve(queue, receipts, Resolution::Release);
     }
 
-    /// As [`Self::release`], but the messages stay hidden until their visibility timeout ends.
+    /// Like [`Self::release`], but the messages stay hidden until their visibility timeout ends.
     pub fn uncount(&self, queue: QueueId, receipts: &[Receipt]) {
         self.resolve(queue, receipts, Resolution::Uncount);
     }
@@ -412,7 +413,7 @@ pub(super) fn claim_command(
     command::Kind::Receive(receive).into()
 }
 
-/// The next of these claims that is answered; for ever without one.
+/// Waits for the next late claim to complete. It never resolves if there is none.
 pub(super) async fn next_of(
     late: &mut Vec<LateClaim<'_>>,
 ) -> (PartitionId, Result<PartClaims, RouteError>) {
@@ -455,7 +456,7 @@ fn reference(receipt: &Receipt) -> ReceiptRef {
     }
 }
 
-/// Items by partition, each with its place in the request.
+/// Groups items by partition, each with its index in the request.
 pub(crate) fn by_partition<T>(
     items: impl Iterator<Item = (PartitionId, T)>,
 ) -> BTreeMap<PartitionId, Vec<(usize, T)>> {
@@ -482,7 +483,7 @@ pub(crate) fn in_order<'a, T: 'a, R: Copy>(
     ordered
 }
 
-/// Adds the response of one part, while no other has returned messages.
+/// Merges the claims of one partition into a result that has no messages yet.
 fn take(result: &mut GuardedReceive, partition: PartitionId, part: PartClaims) {
     let was_over_limit = result.received.over_limit;
     *result = GuardedReceive::new(partition, part);

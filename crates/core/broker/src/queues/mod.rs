@@ -1,8 +1,8 @@
 //! Queues: their rows in the catalog, and the sending and receiving of messages.
 //!
-//! A standard queue has parts in several partitions, a FIFO queue in one. A send goes to the nearest part; a receive
-//! asks the parts in turn, those that this node leads first. A high-throughput FIFO queue has several parts too, and a
-//! send goes to the part of its message group (`spread_fifo.rs`).
+//! A standard queue is stored in several partitions, and a FIFO queue in one. A send goes to the nearest partition. A
+//! receive tries the partitions one after another, starting with those that this node leads. A high-throughput FIFO
+//! queue has several partitions too, and a send goes to the partition of its message group (`spread_fifo.rs`).
 
 mod counts;
 mod guarded_receive;
@@ -28,7 +28,7 @@ pub use guarded_receive::GuardedReceive;
 pub(crate) use messages::{Source, by_partition, in_order};
 pub use peek::{DeadLetters, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage, QueuePart};
 
-/// Registers the answers to other nodes, and runs move tasks for each local copy.
+/// Registers the handlers of peer requests, and runs move tasks for each local replica.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     duties.answer(method::COUNTS, state, |router, _, question| async move {
         counts::answer(&router, question).await

@@ -1,6 +1,5 @@
-//! Carries out move tasks: the leader of each of the source queue's partitions moves the messages in it, at the task's
-//! rate, and reports to the catalog. All that a task needs is in the catalog and the partition, so the next leader
-//! continues where this one stopped.
+//! Runs move tasks. The leader of each of the source queue's partitions moves that partition's messages at the task's
+//! rate, and reports its progress to the catalog. All of a task's state is replicated, so a new leader resumes it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,16 +14,16 @@ use tokio::time::Instant;
 
 use crate::broker::Broker;
 
-/// Limit of messages in one step.
+/// Maximum number of messages in one step.
 const STEP_MESSAGES_MAX: usize = 64;
-/// With so many items in the partition's outbox the task waits for them to be shipped.
+/// The task pauses while the partition's outbox has this many items.
 const OUTBOX_MAX: usize = 1_000;
-/// Interval between two reports of progress to the catalog.
+/// Interval between progress reports to the catalog.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// Pause before tasks are looked up again, and before a step is tried again.
+/// Delay before the task list is read again, and before a step is retried.
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 
-/// Runs as long as the node has its copy of the partition.
+/// Runs as long as the node has a replica of the partition.
 pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
     let partition = group.id();
     let mut generation = None;
@@ -49,7 +48,7 @@ pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
     }
 }
 
-/// Running tasks whose source has a part in this partition that is not finished.
+/// The running tasks that have unfinished work in this partition.
 fn tasks_here(broker: &Broker, partition: PartitionId) -> Vec<MoveTaskRow> {
     broker.router.catalog().read(|catalog| {
         let here = |task: &&&MoveTaskRow| {
@@ -146,7 +145,7 @@ async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) ->
             return Step::Wait;
         };
         let to = match (task.destination, record.dead_letter_source) {
-            // The message was sent to the dead-letter queue directly: it has no source to go back to.
+            // The message was sent directly to the dead-letter queue, so it has no source to return to.
             (0, 0) => return Step::Failed("CouldNotDetermineMessageSource".into()),
             (0, source) => QueueId(source),
             (destination, _) => QueueId(destination),
@@ -215,7 +214,7 @@ impl Rate {
         }
     }
 
-    /// Messages of the next step: what the rate allows in a fifth of a second, so that a cancel takes effect soon.
+    /// The size of the next step. It is what the rate allows in 200 ms, so that a cancellation takes effect quickly.
     fn allowance(&self) -> usize {
         match self.per_second {
             None => STEP_MESSAGES_MAX,

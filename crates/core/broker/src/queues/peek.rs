@@ -1,5 +1,5 @@
-//! What an operator sees of queues: how much each part holds, and waiting messages, without claiming any. Both are
-//! read-only requests to the parts' leaders, so that any node can answer.
+//! Inspection of queues for operators: the statistics of each partition, and stored messages, without claiming any.
+//! Both are read-only requests to the partitions' leaders, so they work on any node.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,39 +19,39 @@ use crate::model::{Queue, QueueCounts};
 use crate::state::queues::State;
 use crate::state::queues::delivery_failures::DeliveryFailure;
 
-/// Limit of messages in one peek: each may have to be read from the disk by itself.
+/// Maximum number of messages in one peek. Each may need a separate disk read.
 pub const PEEKED_MAX: usize = 100;
-/// Limit of messages in one sequential read of a part.
+/// Maximum number of messages in one sequential read of a partition.
 const SCANNED_MAX: usize = 4_096;
-/// Limit of bytes in one peek, unless a single message is larger.
+/// Maximum size of one peek, unless a single message is larger.
 const PEEKED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// One part of a queue.
+/// The share of a queue that one partition stores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueuePart {
-    /// The partition that holds it.
+    /// The partition.
     pub partition: PartitionId,
-    /// Its leader, as far as the asking node knows.
+    /// The partition's leader, as far as this node knows.
     pub leader: Option<NodeId>,
-    /// What its leader reports; `None` if no leader answered.
+    /// The leader's statistics, or `None` if it did not respond.
     pub holds: Option<PartHolds>,
-    /// Of a delivery queue: the last failed delivery since its leader has led.
+    /// For a delivery queue, the last failed delivery under the current leader.
     pub failure: Option<DeliveryFailure>,
 }
 
-/// What a part of a queue holds.
+/// The statistics of a queue partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PartHolds {
-    /// How many messages it holds.
+    /// The number of stored messages.
     pub counts: QueueCounts,
-    /// How many it has ever taken: the difference between two calls gives the rate, and with the counts how many have
-    /// left.
+    /// The number of messages ever accepted. The difference between two calls gives the send rate and, with `counts`,
+    /// the delete rate.
     pub taken: u64,
-    /// Age of the oldest message that can be received, in milliseconds and exact to about a second.
+    /// Age of the oldest available message, accurate to about a second.
     pub oldest_age_ms: Option<u64>,
 }
 
-/// Where a queue's dead letters go.
+/// A queue's dead-letter configuration.
 #[derive(Clone, Debug)]
 pub struct DeadLetters {
     /// The redrive policy in the queue's attributes.
@@ -60,23 +60,23 @@ pub struct DeadLetters {
     pub queue: Option<Arc<Queue>>,
 }
 
-/// Waiting messages.
+/// A page of stored messages.
 #[derive(Clone, Debug, Default)]
 pub struct Peek {
-    /// The oldest first; within a part in order.
+    /// The messages, oldest first, and in order within each partition.
     pub messages: Vec<PeekedMessage>,
-    /// The position from which the next call goes on, for each part.
+    /// For each partition, the position at which the next page starts.
     pub after: BTreeMap<PartitionId, u64>,
-    /// There are more messages.
+    /// Whether more messages follow.
     pub more: bool,
-    /// Parts whose leaders did not answer, and whose messages are missing here.
+    /// The partitions whose leaders did not respond. Their messages are missing from the page.
     pub silent: Vec<PartitionId>,
 }
 
 /// Whether a stored message can be received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageState {
-    /// It can.
+    /// It can be received.
     Available,
     /// It waits for the in-flight message of its FIFO group at this position.
     BlockedBy(u64),
@@ -96,11 +96,11 @@ pub enum MessageState {
 /// One stored message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeekedMessage {
-    /// The part that holds it.
+    /// The partition that stores it.
     pub partition: PartitionId,
-    /// Where it is in the part.
+    /// Its position in that partition.
     pub position: u64,
-    /// How often it was received, the receives before it became a dead letter included.
+    /// The number of receives, including those before it became a dead letter.
     pub receive_count: u32,
     /// When it was first received from this queue.
     pub first_received_at: Option<Timestamp>,
@@ -111,7 +111,7 @@ pub struct PeekedMessage {
 }
 
 impl PeekedMessage {
-    /// When it was sent; 0 for one that cannot be read, which therefore comes first.
+    /// The send time. It is 0 for an unreadable message, which therefore sorts first.
     fn sent_at(&self) -> u64 {
         self.record.as_ref().map_or(0, |record| record.sent_at)
     }
@@ -122,7 +122,7 @@ impl PeekedMessage {
 }
 
 impl Broker {
-    /// What each part of these queues holds. Waits for a leader that does not answer as long as a request may take.
+    /// The statistics of each partition of these queues. Waits up to the request timeout for an unresponsive leader.
     #[boxed]
     pub async fn look_at_queues(&self, queues: &[Arc<Queue>]) -> BTreeMap<QueueId, Vec<QueuePart>> {
         let mut by_partition: BTreeMap<PartitionId, Vec<u64>> = BTreeMap::new();
@@ -162,7 +162,7 @@ impl Broker {
         found
     }
 
-    /// Where a queue's dead letters go, if it has a redrive policy.
+    /// The dead-letter configuration of a queue, if it has a redrive policy.
     pub fn dead_letters_of(&self, queue: &Queue) -> Option<DeadLetters> {
         let catalog = self.router.catalog();
         let policy = catalog.read(|catalog| catalog.queue(queue.id).and_then(redrive_policy))?;
@@ -174,11 +174,11 @@ impl Broker {
         })
     }
 
-    /// Up to `max` selected messages, but no more than [`PEEKED_MAX`], from where an earlier call ended. Nothing is
-    /// claimed, and no receive is counted.
+    /// Reads up to `max` selected messages, but no more than [`PEEKED_MAX`], from where the previous page ended.
+    /// Nothing is claimed, and no receive is counted.
     ///
     /// # Errors
-    /// If no part's leader answers.
+    /// None of the partitions' leaders responds.
     #[boxed]
     pub async fn peek(
         &self,
@@ -216,10 +216,11 @@ impl Broker {
         Ok(peek)
     }
 
-    /// Reads up to `max` selected messages of one part, starting at position `from`, and returns whether more follow.
+    /// Reads up to `max` selected messages of one partition, starting at position `from`, and returns whether more
+    /// follow.
     ///
     /// # Errors
-    /// The part's leader is unavailable.
+    /// The partition's leader is unavailable.
     #[boxed]
     pub async fn scan_part(
         &self,
@@ -238,7 +239,7 @@ impl Broker {
     /// The message at a position, in any state.
     ///
     /// # Errors
-    /// The part's leader is unavailable.
+    /// The partition's leader is unavailable.
     #[boxed]
     pub async fn message_at(
         &self,
@@ -300,7 +301,7 @@ impl PartHolds {
     }
 }
 
-/// The answer of one part.
+/// The response of one partition.
 struct Page {
     partition: PartitionId,
     /// The position of the next message.
@@ -349,8 +350,8 @@ impl Page {
     }
 }
 
-/// Merges the parts' messages, oldest first, keeping the order within each part. Stops where a part has more messages
-/// than were read, as the next one may be the oldest.
+/// Merges the partitions' messages, oldest first, preserving the order within each partition. Stops at the end of a
+/// page that has a continuation, because that partition's next message may be the oldest.
 fn merge(mut pages: Vec<Page>, max: usize, bytes_max: usize) -> Peek {
     let mut messages: Vec<PeekedMessage> = Vec::new();
     let mut bytes = 0;
@@ -389,7 +390,7 @@ fn merge(mut pages: Vec<Page>, max: usize, bytes_max: usize) -> Peek {
     }
 }
 
-/// Answers what the parts in this partition hold, if this node leads it.
+/// Handles a request for the statistics of queues in a partition that this node leads.
 pub(super) async fn answer_look(
     router: &Router,
     state: &State,
@@ -403,8 +404,7 @@ pub(super) async fn answer_look(
     }
     let now = group.now();
     let looks = request.queues.iter().map(|queue| {
-        // The lock is taken for each queue, so that nothing waits long for it. A part that is not configured yet holds
-        // nothing.
+        // The lock is taken per queue, so that it is never held for long. A queue that is not configured yet is empty.
         let view = group.read(|p| p.claims_of(QueueId(*queue)));
         let failure = state.failures.of(QueueId(*queue), partition);
         view.map_or_else(proto::PartLook::default, |view| proto::PartLook {
@@ -422,7 +422,7 @@ pub(super) async fn answer_look(
     Ok(reply.encode_to_vec().into())
 }
 
-/// Answers the waiting messages of a part, if this node leads it.
+/// Handles a request for the stored messages of a queue in a partition that this node leads.
 pub(super) async fn answer_peek(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
     let request = proto::PeekRequest::decode(question.body).map_err(malformed)?;
     let partition = question.partition;
@@ -505,7 +505,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_merged_by_age_and_each_stays_in_order() {
+    fn merge_orders_by_age_and_preserves_partition_order() {
         let pages = || {
             vec![
                 // A dead letter keeps the time when it was first sent.
@@ -527,19 +527,19 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_was_not_read_to_its_end_ends_the_look() {
+    fn merge_stops_at_end_of_incomplete_page() {
         let pages = vec![
             page(1, true, &[(1, 10)]),
             page(2, false, &[(1, 5), (2, 20)]),
         ];
         let peek = merge(pages, 10, usize::MAX);
-        // The first part has more messages, which may be older than the second part's next one.
+        // The first partition has more messages, which may be older than the second partition's next one.
         assert_eq!(seen(&peek), [(2, 1), (1, 1)]);
         assert!(peek.more);
     }
 
     #[test]
-    fn bytes_end_a_look_but_one_message_is_always_shown() {
+    fn byte_limit_ends_page_but_allows_one_message() {
         let pages = || vec![page(1, false, &[(1, 10), (2, 11), (3, 12)])];
         assert_eq!(seen(&merge(pages(), 10, 1)), [(1, 1)]);
         let peek = merge(pages(), 10, 250);
@@ -547,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_shown_as_such_and_first() {
+    fn unreadable_message_sorts_first_and_has_no_record() {
         let reply = proto::PeekReply {
             messages: vec![proto::Peeked {
                 position: 7,

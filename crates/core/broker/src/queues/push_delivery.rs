@@ -1,4 +1,4 @@
-//! Parts of delivery queues with messages to push. The node that leads a part pushes them.
+//! Support for the workers that push messages from delivery queues. Each node pushes from the partitions that it leads.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::model::{Parts, Queue, ReceiveOptions, Received};
 use crate::state::queues::delivery_failures::DeliveryFailure;
 
-/// One part of a queue as a source of its own.
+/// A message source that is restricted to one partition of a queue.
 struct Part<'a> {
     queue: &'a Queue,
     partition: PartitionId,
@@ -37,8 +37,8 @@ impl Source for Part<'_> {
 }
 
 impl Broker {
-    /// Waits until messages are claimable in parts of delivery queues that this node leads, and takes these parts off
-    /// the list: the caller must claim from each until nothing is left. For one caller only.
+    /// Waits until a delivery queue has claimable messages in partitions that this node leads, and returns those
+    /// partitions. Each is reported once, so the caller must drain it. Only one task may call this.
     #[boxed]
     pub async fn next_deliveries(&self) -> Vec<(Arc<Queue>, PartitionId)> {
         let ready_parts = &self.state.queues.ready;
@@ -46,7 +46,7 @@ impl Broker {
             let ready = std::mem::take(&mut *ready_parts.lock());
             let is_unknown = |(queue, _): &(QueueId, PartitionId)| self.queue(*queue).is_none();
             if ready.iter().any(is_unknown) && self.router.catch_up_catalog().await.is_err() {
-                // The catalog has no leader now: the parts go back on the list.
+                // The catalog has no leader, so requeue the partitions.
                 ready_parts.lock().extend(ready);
                 continue;
             }
@@ -80,14 +80,14 @@ impl Broker {
         while !self.leads_part(partition) && led.changed().await.is_ok() {}
     }
 
-    /// Whether a message of a queue can be claimed now in a part that this node leads.
+    /// Whether this node leads the partition and the queue has a claimable message there.
     pub fn has_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
         self.router.led_by_watch(partition).is_some_and(|group| {
             group.read(|p| p.queue(queue).is_some_and(|view| view.claimable_now()))
         })
     }
 
-    /// As [`Self::receive`], from one part of a queue.
+    /// Like [`Self::receive`], from one partition of a queue.
     #[boxed]
     pub async fn receive_from_part(
         &self,
@@ -101,8 +101,8 @@ impl Broker {
         Ok(guarded.hand_over().await)
     }
 
-    /// Ends a claim and moves its message to another queue, under a new id. Returns false if the message was claimed
-    /// again or deleted meanwhile: nothing is moved then.
+    /// Ends a claim and moves its message to another queue under a new ID. Returns false, without moving it, if the
+    /// message has since been deleted or claimed again.
     #[boxed]
     pub async fn move_claimed(
         &self,
@@ -135,7 +135,7 @@ impl Broker {
         }
     }
 
-    /// Records that a message could not be delivered, from a part of a delivery queue that this node leads.
+    /// Records a failed delivery from a delivery queue, in a partition that this node leads.
     pub fn note_delivery_failure(
         &self,
         queue: QueueId,

@@ -1,5 +1,5 @@
-//! Long polls on queue parts without a local copy: for each such part one request waits at the part's leader until
-//! there is something to receive, however many polls are parked here.
+//! Long polls on queue partitions that have no local replica. All polls on this node share one request per queue
+//! partition, which waits at the leader until there is a message to receive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,20 +16,19 @@ use tokio::time::Instant;
 use crate::broker::Broker;
 use crate::model::Parts;
 
-/// Limit of parts that are watched at other nodes at one time; beyond it a poll is refused.
+/// Maximum number of queue partitions that are watched on other nodes. Further polls are rejected.
 const WATCHED_MAX: usize = 8_192;
-/// After this time a leader answers even if there is nothing. It is also the longest that polls which have gone away
-/// cost anything.
+/// The leader responds after this time even without a message. This also bounds the cost of abandoned polls.
 const ANSWER_AFTER: Duration = Duration::from_secs(5);
-/// Time-out of a request; longer than [`ANSWER_AFTER`].
+/// Timeout of a request. It must exceed [`LEADER_WAIT_MAX`].
 const ASK_TIMEOUT: Duration = Duration::from_secs(7);
-/// Least time between two requests: the polls that were woken have claimed by then.
+/// Minimum interval between requests, which gives the woken polls time to claim.
 const PAUSE: Duration = Duration::from_millis(5);
-/// Pause before the same leader is asked again.
+/// Delay before a failed request to the same leader is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Broker {
-    /// Watches those parts of a queue that have no copy here. The caller must have parked its poll already.
+    /// Watches the partitions of a queue that have no local replica. The caller must have parked its poll already.
     pub(super) fn watch_remote_parts(&self, queue: &Parts) -> Result<(), RouteError> {
         for partition in &queue.partitions {
             let Some(route) = self
@@ -54,7 +53,7 @@ impl Broker {
     }
 }
 
-/// Wakes the polls that are parked on one part. Runs as long as there are any.
+/// Wakes the polls that are parked on one queue partition. Runs until none is left.
 async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
     while is_needed(&broker, &route, queue) {
         let asked = Instant::now();
@@ -64,7 +63,7 @@ async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
             None => {
                 let leader = route.leader();
                 let changed = route.leader_changed(leader);
-                // At the time-out the leader is asked again, changed or not.
+                // After the timeout, retry even if the leader has not changed.
                 let _ = tokio::time::timeout(RETRY_PAUSE, changed).await;
             }
         }
@@ -72,10 +71,10 @@ async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
     }
 }
 
-/// Whether polls are still parked and the part still has no copy here. If not, the part is taken from the list, and the
-/// next poll starts a new watch.
+/// Whether polls are still parked and the partition still has no local replica. If not, this ends the watch, and the
+/// next poll starts a new one.
 fn is_needed(broker: &Broker, route: &Route, queue: QueueId) -> bool {
-    // Under the lock, so that a poll that is parked now is either seen here or finds the part not watched.
+    // The lock ensures that a concurrently parked poll is either seen here or finds the partition unwatched.
     let mut watched = broker.state.queues.remote.lock();
     let is_needed = broker.router.waiters().any(queue) && route.serving_group().is_none();
     if !is_needed {
@@ -103,7 +102,7 @@ async fn ask(router: &Router, route: &Route, queue: QueueId) -> Option<u32> {
     Some(proto::AwaitReply::decode(reply).ok()?.messages)
 }
 
-/// Answers another node, which has polls for messages of a queue that this node leads.
+/// Handles a peer's request to wait for messages in a partition that this node leads.
 pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
     let request = proto::AwaitRequest::decode(question.body).map_err(malformed)?;
     let queue = QueueId(request.queue);
@@ -114,7 +113,7 @@ pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes,
     let listener = router.waiters().listen(queue);
     let deadline = Instant::now() + ANSWER_AFTER;
     loop {
-        // Enabled before the check, so that a wake in between is not missed.
+        // Enabled before the check, so that a wake-up in between is not missed.
         let mut heard = std::pin::pin!(listener.heard.notified());
         heard.as_mut().enable();
         if !group.is_leader() {

@@ -1,7 +1,7 @@
 //! FIFO queues whose message groups are spread over several partitions (ADR 73).
 //!
-//! A group belongs to one part for the life of the queue and never fails over, so that part alone orders it. Only
-//! queue-wide deduplication and repeated receive attempts involve the other parts.
+//! A group belongs to one partition for the life of the queue and never fails over, so that partition alone orders it.
+//! Only queue-wide deduplication and repeated receive attempts involve the other partitions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +25,7 @@ const FORMAT: u32 = 5;
 /// Limits of the random backoff between sends that compete for a deduplication id.
 const BACKOFF_MIN: Duration = Duration::from_millis(4);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// How long a receive waits for a part that may have its attempt: long enough for an election.
+/// How long a receive waits for a partition that may have served its attempt. It is long enough for an election.
 const ATTEMPT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 
 enum Stored {
@@ -35,14 +35,14 @@ enum Stored {
 }
 
 impl Broker {
-    /// Whether a new FIFO queue gets several parts.
+    /// Whether a new FIFO queue gets several partitions.
     pub(super) fn should_spread(&self, queue: &CreateQueue) -> bool {
         let limit = queue.attributes.get("FifoThroughputLimit");
         limit.is_some_and(|limit| limit == "perMessageGroupId") && self.format() >= FORMAT
     }
 
-    /// As [`Self::send`] for a queue that [is spread](Queue::is_spread_fifo), with one result per message. If a message
-    /// fails, so do the later messages of its group.
+    /// Like [`Self::send`] for a queue that [is spread](Queue::is_spread_fifo), with one result per message. If a
+    /// message fails, so do the later messages of its group.
     #[boxed]
     pub async fn send_by_group(
         &self,
@@ -87,7 +87,7 @@ impl Broker {
         messages: Vec<NewMessage>,
     ) -> Result<Vec<Sent>, RouteError> {
         self.router.check_capacity(partition)?;
-        // This node's settings may be stale. The part rejects the token 0 if the scope has become the queue.
+        // This node's settings may be stale. The partition rejects token 0 if deduplication has become queue-wide.
         if queue.settings.deduplicate_by_group
             && let Stored::All(sent) = self
                 .store_in_part(queue, partition, messages.clone(), 0)
@@ -101,7 +101,7 @@ impl Broker {
             .unwrap_or(Err(RouteError::Unavailable))
     }
 
-    /// Stores the messages whose deduplication ids no other part has. Retries while competing sends fence it off.
+    /// Stores the messages whose deduplication IDs no other partition has. Retries while competing sends fence it off.
     async fn send_fenced(
         &self,
         queue: &Queue,
@@ -138,8 +138,8 @@ impl Broker {
         }
     }
 
-    /// Returns, for each message, the original that another part has. Afterwards, those parts accept the remaining ids
-    /// only with a higher token.
+    /// Returns, for each message, the original that another partition has. Afterwards, those partitions accept the
+    /// remaining IDs only with a higher token.
     async fn fence_other_parts(
         &self,
         queue: &Queue,
@@ -195,8 +195,8 @@ impl Broker {
         }
     }
 
-    /// Repeats a receive attempt in the part that served it, if any. An unavailable part is skipped, so that the other
-    /// groups can still be received; its messages reappear after their visibility timeout.
+    /// Repeats a receive attempt in the partition that served it, if any. An unavailable partition is skipped, so that
+    /// the other groups can still be received; its messages reappear after their visibility timeout.
     #[boxed]
     pub(super) async fn repeat_attempt(
         &self,
@@ -231,7 +231,7 @@ fn repeats_an_id(messages: &[NewMessage]) -> bool {
     !messages.iter().all(|m| ids.insert(&m.deduplication[..]))
 }
 
-/// Replaces the positions in one part with the queue's sequence numbers.
+/// Replaces the positions in one partition with the queue's sequence numbers.
 fn with_sequences(queue: &Queue, partition: PartitionId, mut sent: Vec<Sent>) -> Vec<Sent> {
     for message in &mut sent {
         message.position = queue.sequence(partition, message.position);
@@ -239,7 +239,7 @@ fn with_sequences(queue: &Queue, partition: PartitionId, mut sent: Vec<Sent>) ->
     sent
 }
 
-/// Copies one part's result to the batch entries that were sent to it.
+/// Copies one partition's result to the batch entries that were sent to it.
 fn record(
     results: &mut [Result<Sent, RouteError>],
     indexes: &[usize],

@@ -1,4 +1,4 @@
-//! Waits for messages without claiming them, for who must first find somebody to work on them.
+//! Waits for messages without claiming them, for callers that must acquire a worker before they receive.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::broker::Broker;
 use crate::model::Queue;
 
 impl Broker {
-    /// The bytes that these parts of a queue store, if local replicas have all their messages in memory.
+    /// The bytes that a queue stores in these partitions, if local replicas have all those messages in memory.
     pub fn resident_bytes(&self, queue: QueueId, parts: &[PartitionId]) -> Option<usize> {
         let of_part = |partition: &PartitionId| {
             let route = self.router.route(*partition)?;
@@ -24,11 +24,11 @@ impl Broker {
         parts.iter().map(of_part).sum()
     }
 
-    /// Waits until messages of a queue can be claimed, or for so long. With `was_empty` the caller has just found none: a part of which
-    /// there is no copy here counts only when its leader tells of a message.
+    /// Waits up to `wait` for a claimable message. `was_empty` means that the caller has just found none, so a
+    /// partition without a local replica counts only when its leader reports a message.
     ///
     /// # Errors
-    /// Too many parts of queues are watched at other nodes.
+    /// Too many queue partitions are already watched on other nodes.
     #[boxed]
     pub async fn await_claimable(
         &self,
@@ -41,7 +41,7 @@ impl Broker {
         loop {
             let parts = Current(self, queue).parts();
             self.watch_remote_parts(&parts)?;
-            // Enabled before the look, so that a wake in between is not missed.
+            // Enabled before the check, so that a wake-up in between is not missed.
             let mut notified = std::pin::pin!(parked.notify.notified());
             notified.as_mut().enable();
             let is_here = |partition| {
@@ -54,7 +54,7 @@ impl Broker {
             if parts.partitions.iter().copied().any(is_here) {
                 return Ok(());
             }
-            // A wake from afar is all that is known of a part without a copy.
+            // A partition without a local replica cannot be checked, so the wake-up must be trusted.
             let is_remote = |partition| {
                 self.router
                     .route(partition)

@@ -5,13 +5,13 @@ use levada_types::{QueueId, Region};
 
 use crate::broker::Broker;
 
-/// With a region's name before it, the region of the internal queues for functions' pending asynchronous events.
+/// The suffix of the region name of the internal queues for functions' pending asynchronous events.
 pub const PENDING_EVENTS_SUFFIX: &str = "functions";
-/// The same for events that wait for their destination.
+/// The suffix of the region name of the internal queues for invocation results that await their destination.
 pub const UNDELIVERED_EVENTS_SUFFIX: &str = "results";
 /// The region of the internal queues that store undelivered events of EventBridge targets.
 pub const EVENT_RETRIES_REGION: &str = "levada-events";
-/// The attribute of such a queue that holds its rule's ARN. Clients cannot set it.
+/// The attribute of an EventBridge retry queue that holds its rule's ARN. Clients cannot set it.
 pub const RULE_ARN_ATTRIBUTE: &str = "RuleArn";
 
 impl Broker {

@@ -1,4 +1,4 @@
-//! All queues and all streams of the cluster, whoever they belong to: for what counts them.
+//! Lists resources across accounts and regions, for metrics and background workers.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::model::{Queue, Stream, Table, Topic, is_own};
 
 impl Broker {
-    /// Every queue that users see or that the broker has for itself, but for those of subscriptions.
+    /// All queues, including internal ones, except the delivery queues of subscriptions.
     pub fn every_queue(&self) -> Vec<Arc<Queue>> {
         let catalog = self.router.catalog();
         let numbers: Vec<QueueId> = catalog.read(|catalog| {
@@ -32,7 +32,7 @@ impl Broker {
         ids.into_iter().filter_map(|id| self.topic(id)).collect()
     }
 
-    /// The users' tables that `is_selected` accepts. It runs while the catalog is locked, and must be quick.
+    /// The user tables that match `is_selected`, which runs while the catalog is locked and must be quick.
     pub fn tables_where(&self, is_selected: &dyn Fn(&TableRow) -> bool) -> Vec<Table> {
         let rows: Vec<TableRow> = self.router.catalog().read(|catalog| {
             let rows = catalog.tables().filter(|row| !is_own(&row.name));
@@ -41,8 +41,8 @@ impl Broker {
         rows.into_iter().filter_map(Table::from_row).collect()
     }
 
-    /// The streams that `is_selected` accepts. It runs while the catalog is locked, and must be quick. The rows are copied
-    /// one at a time.
+    /// The streams that match `is_selected`, which runs while the catalog is locked and must be quick. The rows are
+    /// cloned one at a time.
     pub fn streams_where(
         &self,
         is_selected: &dyn Fn(&StreamRow) -> bool,

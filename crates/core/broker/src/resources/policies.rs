@@ -9,9 +9,9 @@ use crate::broker::Broker;
 /// The attribute of a queue or topic that holds its policy.
 const ATTRIBUTE: &str = "Policy";
 
-/// A change to every policy that contains some text.
+/// An edit to apply to all matching policies.
 pub struct PolicyEdit<'a> {
-    /// Only policies that this accepts are edited. It runs while the catalog is locked, and must be quick.
+    /// Selects the policies to edit. It runs while the catalog is locked, and must be quick.
     pub is_candidate: &'a (dyn Fn(&str) -> bool + Sync),
     /// Changes a policy in place, and returns whether it did.
     pub apply: &'a (dyn Fn(&mut String) -> bool + Sync),
@@ -20,7 +20,8 @@ pub struct PolicyEdit<'a> {
 }
 
 impl Broker {
-    /// Applies `edit` to the policies in this node's copy of the catalog. Returns false if a resource changed concurrently: call it again.
+    /// Applies `edit` to the policies that the local catalog lists. Returns false if a resource changed concurrently,
+    /// in which case the caller must retry.
     ///
     /// # Errors
     /// The catalog has no leader.
@@ -83,7 +84,7 @@ impl Broker {
                 refusals.extend(self.change_stream(row).await?.err());
             }
         }
-        // Any other refusal means that the resource is being deleted.
+        // Any other error means that the resource is being deleted.
         Ok(!refusals.contains(&CatalogRefusal::Changed))
     }
 }

@@ -1,6 +1,7 @@
-//! Spreads busy standard queues and topics over more partitions, until every node leads one of their parts (ADR 76).
+//! Spreads busy standard queues and topics over more partitions, until every node leads one of their partitions (ADR
+//! 76).
 //!
-//! Each partition's leader measures its own parts, so a resource that was never busy costs nothing more.
+//! Each leader measures only its own partition, so a resource that was never busy has no extra cost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,13 +15,15 @@ use levada_types::QueueId;
 use crate::broker::Broker;
 
 const WINDOW: Duration = Duration::from_secs(5);
-/// A part is busy if it stores this many messages in one window.
+/// A resource is busy if it stores this many messages in one partition within one window.
 const BUSY_MESSAGES: u64 = 500;
-/// No message takes less space in the log. A partition that is too quiet to have a busy part is not inspected.
+/// Lower bound of a message's size in the log. It lets a leader skip a partition that is too quiet to have a busy
+/// resource.
 const MESSAGE_BYTES_MIN: u64 = 16;
-/// Leaders move, so a node can come to lead several parts. This limits the parts that are added for the other nodes.
+/// Leadership moves, so one node can come to lead several partitions of a resource. This limits how many are added to
+/// compensate.
 const PARTS_PER_NODE_MAX: usize = 2;
-/// A receive from an empty queue queries every part.
+/// Maximum number of partitions of a resource, because a receive from an empty queue queries each of them.
 const PARTS_MAX: usize = 64;
 
 /// Runs as long as the node has its replica of the partition.
@@ -51,7 +54,7 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
     }
 }
 
-/// A failed attempt is repeated after the next busy window.
+/// Adds partitions to a resource. A failed attempt is repeated after the next busy window.
 async fn grow(broker: &Broker, id: QueueId) {
     let router = &broker.router;
     let Some(parts) = router
@@ -79,7 +82,7 @@ async fn grow(broker: &Broker, id: QueueId) {
         Ok(Ok(())) => {
             tracing::info!(%id, partitions = total, "added partitions to a busy queue or topic")
         }
-        // Another part's leader was faster, or the resource was deleted.
+        // Another partition's leader added them first, or the resource was deleted.
         Ok(Err(_)) => {}
         Err(error) => {
             tracing::warn!(%id, %error, "failed to add partitions to a busy queue or topic")

@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::peers::reachable_peers;
 use crate::state::usage::{ByPartition, LocalUsage, StoredBytes};
 
-/// How long a peer may take to measure its partitions .
+/// How long a peer may take to measure its partitions.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {

@@ -34,7 +34,7 @@ struct Disk<'a> {
     schedule: ScrubSchedule,
     /// The partition that the pass has reached.
     listed: Option<PartitionId>,
-    /// Its remaining blocks. Those created since are left to the next pass.
+    /// That partition's remaining blocks. Blocks created since it was listed are left to the next pass.
     blocks: VecDeque<BlockId>,
     reader: ScrubReader,
 }

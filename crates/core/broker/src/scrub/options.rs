@@ -9,7 +9,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 pub struct ScrubSchedule {
     /// The time between the starts of two passes. Zero starts passes only on request.
     pub interval: Duration,
-    /// The limit of its read rate.
+    /// The maximum read rate.
     pub mib_per_sec: u32,
 }
 

@@ -11,9 +11,9 @@ use crate::broker::Broker;
 use crate::state::scrub::progress::{Item, Progress};
 use crate::state::scrub::{Active, Shared};
 
-/// The least that a check counts towards the rate, which limits the number of requests.
+/// Minimum size that a check counts towards the rate limit, which bounds the number of requests.
 const CHECK_BYTES_MIN: u64 = 64 << 10;
-/// The pause after a failure to list items.
+/// Delay after a failure to list items.
 const LIST_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// An idle scrubber reads the clock this often, in case it has jumped.
 const IDLE_MAX: Duration = Duration::from_secs(3_600);
@@ -144,8 +144,8 @@ impl<T: Target> Worker<'_, T> {
         sleep_until(started + read_time(bytes.max(CHECK_BYTES_MIN), rate)).await;
     }
 
-    /// Stores changed progress at an interval, and at once when a pass starts or ends. Returns the time until another call
-    /// is needed.
+    /// Stores changed progress at an interval, and immediately when a pass starts or ends. Returns the time until
+    /// another call is needed.
     async fn save_if_due(&mut self, is_running: bool) -> Option<Duration> {
         let wait = match self.saved_at {
             Some((at, was_running)) if was_running == is_running => {

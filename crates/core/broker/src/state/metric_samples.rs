@@ -1,19 +1,19 @@
-//! What happened on the way of requests and deliveries, counted until somebody makes figures of it.
+//! Buffers the metric samples of requests and deliveries until the CloudWatch collector drains them.
 //!
-//! A count is an addition under a lock that few share; nothing is allocated for what has a number.
+//! Recording a sample is an addition under a striped lock. It does not allocate for a resource that has an ID.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-/// Tables, so that requests seldom wait for each other.
+/// Number of lock stripes, which reduce contention between requests.
 const TABLES: usize = 16;
 
-/// What is counted. Each value is one sample.
+/// The quantity that a sample measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Counted {
-    /// Messages of a queue that one request received.
+    /// Messages that one request received from a queue.
     Received,
-    /// A request that received none.
+    /// A receive that returned no message.
     EmptyReceive,
     /// The bytes of a message that was sent to a queue.
     SentBytes,
@@ -21,45 +21,45 @@ pub enum Counted {
     Deduplicated,
     /// Messages that a FIFO topic discarded as duplicates.
     DeduplicatedByTopic,
-    /// Messages that were published to a topic at once.
+    /// Messages that one request published to a topic.
     Published,
     /// The bytes of a message that was published to a topic.
     PublishedBytes,
-    /// A topic's messages that subscribers have got.
+    /// Notifications that were delivered to subscribers.
     Notified,
-    /// Those that they never will.
+    /// Notifications that failed permanently.
     NotNotified,
-    /// Those that subscribers did not want.
+    /// Notifications that a filter policy rejected.
     FilteredOut,
-    /// Those that went to dead letters.
+    /// Notifications that were moved to a dead-letter queue.
     Redriven,
-    /// Those that should have gone to dead letters, and could not.
+    /// Notifications that could not be moved to their dead-letter queue.
     NotRedriven,
     /// Records of a stream that one request read.
     Read,
-    /// The bytes of these.
+    /// The bytes that one request read from a stream.
     ReadBytes,
     /// How far a reader of a stream was behind, in milliseconds.
     ReadAge,
-    /// A request to read a stream beyond its limits.
+    /// A read that exceeded a stream's limits.
     ReadThrottled,
-    /// Records that were beyond a stream's limits.
+    /// Records that exceeded a stream's write limits.
     WriteThrottled,
-    /// Records that a delivery stream took at once.
+    /// Records that one request put into a delivery stream.
     Taken,
-    /// The bytes of these.
+    /// The bytes that one request put into a delivery stream.
     TakenBytes,
-    /// An attempt to deliver: 1 if it went well.
+    /// A delivery attempt: 1 for success, 0 for failure.
     DeliveryTried(DeliveredTo),
-    /// Records of a delivery stream that were delivered at once.
+    /// Records that a delivery stream delivered in one batch.
     Delivered(DeliveredTo),
-    /// The bytes of these.
+    /// The bytes that a delivery stream delivered in one batch.
     DeliveredBytes(DeliveredTo),
-    /// How old the oldest record was that was about to be delivered, in seconds.
+    /// The age of the oldest record in a batch that is about to be delivered, in seconds.
     DeliveryAge(DeliveredTo),
 }
 
-/// Where a delivery stream delivers.
+/// The type of a delivery stream's destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DeliveredTo {
     /// A bucket.
@@ -70,29 +70,29 @@ pub enum DeliveredTo {
     OpenSearch,
     /// Splunk.
     Splunk,
-    /// A data warehouse, by way of a bucket.
+    /// A data warehouse that loads from a bucket.
     Warehouse,
 }
 
-/// What something was counted of.
+/// The resource that a sample belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CountedOf {
-    /// A queue, a topic or a stream, by its number.
+    /// A queue, topic or stream, by ID.
     Number(u64),
-    /// Something else, by its account, region and name.
+    /// Another resource, by account, region and name.
     Place(String),
 }
 
-/// Values, summed up.
+/// The aggregate of several samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Samples {
-    /// How many there were.
+    /// The number of samples.
     pub count: u64,
-    /// All together.
+    /// The sum of the values.
     pub sum: u64,
-    /// The least one.
+    /// The smallest value.
     pub least: u64,
-    /// The greatest one.
+    /// The largest value.
     pub greatest: u64,
 }
 
@@ -118,7 +118,7 @@ impl Samples {
 
 type Table = HashMap<(Counted, CountedOf), Samples>;
 
-/// What a node has counted.
+/// The samples that a node has recorded since they were last drained.
 #[derive(Default)]
 pub(crate) struct Counts([Mutex<Table>; TABLES]);
 
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_are_summed_up_until_they_are_taken() {
+    fn samples_are_aggregated_until_drained() {
         let counts = Counts::default();
         for values in [vec![5, 2], vec![], vec![9]] {
             counts.add(Counted::SentBytes, CountedOf::Number(7), values);

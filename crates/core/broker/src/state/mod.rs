@@ -26,8 +26,8 @@ use self::shutdown::Shutdown;
 use self::usage::LocalUsage;
 use crate::model::Table;
 
-/// What a node keeps in memory for its broker. It is made before the router, which holds it, so it can't hold a router
-/// itself.
+/// The broker's in-memory state on one node. It is created before the router, which owns it, so it cannot hold a
+/// router.
 #[derive(Default)]
 pub struct State {
     pub(crate) queues: queues::State,
@@ -46,7 +46,7 @@ pub struct State {
     pub(crate) usage: Arc<LocalUsage>,
 }
 
-/// Is notified when traced messages arrive in a queue.
+/// Receives a notification when traced messages arrive in a queue.
 pub trait ArrivalObserver: Send + Sync {
     /// Reports arrivals in a partition that this node leads.
     fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]);

@@ -8,15 +8,16 @@ use futures::future::BoxFuture;
 use levada_router::method;
 use levada_types::NodeId;
 
-/// Answers what other nodes ask of a home that is here.
+/// Handles a request about a resource that this node owns.
 pub type HomeAnswer = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
 
-/// What has its home somewhere. The number stands before each question between nodes, so it is never used for something else.
+/// A kind of state that has an owner node. The discriminant is the first byte of each request between nodes, so it must
+/// never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HomeKind {
-    /// Functions, by their places.
+    /// Lambda functions, by account, region and name.
     Functions = 1,
-    /// Figures over time: one home for all.
+    /// CloudWatch metrics, which have one owner for the whole cluster.
     Metrics = 2,
     /// The senders of bucket notifications.
     Buckets = 6,
@@ -24,7 +25,7 @@ pub enum HomeKind {
     RateLimits = 7,
 }
 
-/// Who answers, once there is somebody.
+/// The registered handler of each [`OwnerKind`].
 #[derive(Default)]
 pub(crate) struct Homes(RwLock<BTreeMap<u8, HomeAnswer>>);
 

@@ -1,4 +1,4 @@
-//! A cache of the catalog's rows: each is parsed once, and all are dropped whenever the catalog changes.
+//! A cache of parsed catalog rows. Any change of the catalog invalidates all entries.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -8,13 +8,13 @@ use levada_engine::Catalog;
 use levada_router::CatalogCopy;
 use levada_types::{AccountId, Region};
 
-/// Limit of rows in one cache; at the limit it is emptied.
+/// Maximum number of rows in one cache. A full cache is cleared.
 const CACHED_MAX: usize = 65_536;
 
-/// The key of what has a name in an account and region.
+/// A resource name with its account and region.
 pub(crate) type OwnedName = (AccountId, Region, Box<str>);
 
-/// Parsed rows of one kind by one key.
+/// Parsed rows of type `T`, indexed by `K`.
 pub(crate) struct Cached<K, T>(RwLock<Kept<K, T>>);
 
 struct Kept<K, T> {
@@ -33,7 +33,7 @@ impl<K, T> Default for Cached<K, T> {
 }
 
 impl<K: Eq + Hash, T> Cached<K, T> {
-    /// The row of a key as this node's copy of the catalog has it now.
+    /// Returns the current row for a key, and calls `read` on the local catalog if it is not cached.
     pub(crate) fn get(
         &self,
         catalog: &CatalogCopy,
@@ -43,7 +43,7 @@ impl<K: Eq + Hash, T> Cached<K, T> {
     where
         K: Clone,
     {
-        // Taken before the read, so that a change in between empties the cache at the next call.
+        // Loaded before the read, so that a concurrent change invalidates the cache at the next call.
         let generation = catalog.generation();
         {
             let kept = self.0.read().unwrap_or_else(|e| e.into_inner());

@@ -29,7 +29,7 @@ impl Shutdown {
         self.begun.is_cancelled()
     }
 
-    /// Waits for [`Self::has_begun`].
+    /// Waits for [`Self::has_started`].
     pub async fn begun(&self) {
         self.begun.cancelled().await;
     }

@@ -39,7 +39,7 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    /// Records the errors of a round.
+    /// Records the errors of one iteration.
     pub(crate) fn record(&self, errors: impl IntoIterator<Item = String>) {
         let mut errors: Vec<_> = errors.into_iter().collect();
         self.errors.fetch_add(errors.len() as u64, Relaxed);

@@ -14,13 +14,13 @@ use super::reshard::{self, Resharding};
 use crate::broker::Broker;
 use crate::model::{Stream, is_open};
 
-/// How many shards of a new stream share a partition. A partition carries a hundred times what AWS lets a shard take,
-/// and records for several shards of it are written as one entry, not as one for each shard. A stream that is split
-/// spreads out, see ADR 25.
+/// Number of shards of a new stream that share a partition. A partition sustains a hundred times AWS's limit for a
+/// shard, and records for several of its shards are written as one log entry. Splits spread the stream over more
+/// partitions (ADR 25).
 const SHARDS_TOGETHER: u32 = 4;
 
 impl Broker {
-    /// The stream of that name; asks the catalog's leader before it says that there is none.
+    /// Finds a stream by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
     pub async fn find_stream(
         &self,
@@ -33,7 +33,7 @@ impl Broker {
             .await
     }
 
-    /// As [`Self::find_stream`], but only in this node's copy of the catalog.
+    /// Finds a stream by name in the local catalog.
     pub fn known_stream(
         &self,
         account: AccountId,
@@ -49,14 +49,14 @@ impl Broker {
         cached.get(self.router.catalog(), &key, read)
     }
 
-    /// The stream of that number in this node's copy of the catalog.
+    /// Finds a stream by ID in the local catalog.
     pub fn numbered_stream(&self, number: u64) -> Option<Arc<Stream>> {
         let catalog = self.router.catalog();
         let row = catalog.read(|catalog| catalog.stream(number).cloned())?;
         Stream::from_row(row).map(Arc::new)
     }
 
-    /// Up to `max` streams of an account in a region behind a name, by name.
+    /// Lists up to `max` streams of an account and region whose names follow `after`, ordered by name.
     pub fn streams(
         &self,
         account: AccountId,
@@ -71,7 +71,7 @@ impl Broker {
         rows.into_iter().filter_map(Stream::from_row).collect()
     }
 
-    /// How many open shards an account has in a region, and how many streams of each mode: provisioned, on demand.
+    /// Counts an account's open shards and streams in a region.
     pub fn stream_counts(&self, account: AccountId, region: &Region) -> StreamCounts {
         let (account, region) = (account.to_string(), region.as_str());
         self.router.catalog().read(|catalog| {
@@ -85,8 +85,8 @@ impl Broker {
         })
     }
 
-    /// A new stream with so many shards of equal shares, [`SHARDS_TOGETHER`] in a partition. Its row's names and
-    /// settings are the caller's; it is being created when this answers.
+    /// Creates a stream whose shards have equal hash key ranges, [`SHARDS_PER_PARTITION`] per partition. The caller
+    /// sets the row's names and settings. The stream is `CREATING` when this returns.
     #[boxed]
     pub async fn create_stream(&self, mut row: StreamRow, shards: u32) -> Change<Arc<Stream>> {
         let partitions = self
@@ -103,7 +103,7 @@ impl Broker {
         self.set_stream(row, version).await
     }
 
-    /// Begins to split or merge shards. The stream is `UPDATING` when this returns, and until the change is finished.
+    /// Starts to split or merge shards. The stream is `UPDATING` until the change is finished.
     #[boxed]
     pub async fn reshard(&self, stream: &Stream, step: Resharding) -> Change<Arc<Stream>> {
         let partitions = self.router.place_shards(1);
@@ -111,7 +111,7 @@ impl Broker {
         self.change_stream(row).await
     }
 
-    /// Begins to split and merge shards until there are `wanted` open ones with equal shares of the hash keys.
+    /// Starts to split and merge shards until there are `desired` open shards with equal hash key ranges.
     #[boxed]
     pub async fn update_shard_count(&self, stream: &Stream, wanted: u32) -> Change<Arc<Stream>> {
         let mut row = stream.row.clone();
@@ -120,7 +120,7 @@ impl Broker {
         self.change_stream(row).await
     }
 
-    /// Begins to delete the stream. It is `DELETING` when this returns.
+    /// Starts to delete the stream. It is `DELETING` when this returns.
     #[boxed]
     pub async fn delete_stream(&self, stream: &Stream) -> Change<Arc<Stream>> {
         let mut row = stream.row.clone();
@@ -142,13 +142,13 @@ impl Broker {
         }
     }
 
-    /// Removes a stream's row at once; its shards' leaders see that in the catalog and drop the records.
+    /// Removes a stream's row. The leaders of its shards drop the records when they see the change in the catalog.
     pub(super) async fn drop_stream(&self, stream: u64) -> Change<()> {
         self.update_catalog(catalog::Kind::DropStream(DropStream { stream }))
             .await
     }
 
-    /// Configures a shard as its row says. Returns the position that its next record would get.
+    /// Configures a shard from its row. Returns the position of its next record.
     pub(super) async fn configure_shard(
         &self,
         stream: &StreamRow,
@@ -170,10 +170,10 @@ impl Broker {
     }
 }
 
-/// What an account has in a region.
+/// The number of streams and shards that an account has in a region.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StreamCounts {
-    /// Shards that take records.
+    /// Shards that accept records.
     pub open_shards: usize,
     /// Streams in provisioned mode.
     pub provisioned: usize,

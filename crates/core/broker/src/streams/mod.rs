@@ -1,8 +1,8 @@
 //! Streams: their rows in the catalog, reads from and writes to shards, and how shards are split and merged.
 //!
-//! A record's hash key decides which of the open shards it goes to. A shard that is being replaced is closed first, and
-//! its children take records only once that is applied, so the order of a key's records is kept. A writer that finds a
-//! shard closed waits for the children.
+//! A record's hash key selects one of the open shards. A shard that is being replaced is closed first, and its children
+//! accept records only after that has been applied, which preserves the order of each key's records. A writer that
+//! finds a shard closed waits for the children.
 
 mod lifecycle;
 mod on_demand;
@@ -28,7 +28,7 @@ pub use reshard::Resharding;
 pub use watch::StreamWatch;
 pub use write::{Put, StreamRecord};
 
-/// Registers the answers to other nodes.
+/// Registers the handlers of peer requests.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     duties.answer(
         method::READ_SHARD,

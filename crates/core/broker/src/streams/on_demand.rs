@@ -1,8 +1,8 @@
-//! Streams in on-demand mode: measures the load of each shard, and decides how many shards that takes.
+//! Scales streams in on-demand mode: measures the load of each shard, and decides which shards to split or merge.
 //!
-//! A stream has room for twice its peak of the last thirty days, as at AWS, and for its warm throughput. A shard that
-//! takes more than half of a shard's limit is split, so that the neighbours of a busy key have room, too. Shards are
-//! merged again when thirty days have shown that half of them would do.
+//! As at AWS, a stream has capacity for twice its peak of the last 30 days, and for its warm throughput. A shard above
+//! half of its limit is split, so that keys next to a hot key have capacity too. Shards are merged when half of them
+//! would have sufficed for 30 days.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::catalog::Changes;
 use crate::model::{hash_of, is_open};
 
 const DAY_MS: u64 = 86_400_000;
-/// Capacity is kept for this many times the load.
+/// Capacity is provisioned for this multiple of the load.
 const ROOM: u64 = 2;
 /// A day's peak is written to the catalog when it has grown by 1/`PEAK_STEP`.
 const PEAK_STEP: u64 = 8;
@@ -53,8 +53,8 @@ struct Sample {
     bytes: u64,
 }
 
-/// The last samples of the shards of all streams in on-demand mode. Another node that comes to lead the catalog starts
-/// without samples, and has rates after one window.
+/// The latest samples of the shards of all on-demand streams. A new catalog leader starts without samples, and has
+/// rates after one window.
 pub(super) struct Watch {
     window: Duration,
     looked_at: Option<Instant>,
@@ -70,13 +70,13 @@ impl Watch {
         }
     }
 
-    /// Drops all samples: this node does not lead the catalog.
+    /// Drops all samples. It is called while this node does not lead the catalog.
     pub(super) fn forget(&mut self) {
         self.looked_at = None;
         self.samples.clear();
     }
 
-    /// Time until the next window ends; zero if none has begun.
+    /// Time until the current window ends, or zero if none has started.
     pub(super) fn due_in(&self) -> Duration {
         self.looked_at.map_or(Duration::ZERO, |at| {
             (at + self.window).saturating_duration_since(Instant::now())
@@ -137,7 +137,7 @@ impl Watch {
         let mut samples = HashMap::with_capacity(shards.len());
         let mut rates = HashMap::with_capacity(shards.len());
         for (shard, seen) in shards.into_iter().zip(seen) {
-            // A shard whose leader does not answer keeps its old sample; its next rate is the average over the longer
+            // A shard whose leader does not respond retains its old sample, so its next rate is averaged over a longer
             // time.
             let Ok((next, bytes)) = seen else {
                 if let Some(sample) = self.samples.get(&shard.log) {
@@ -194,8 +194,8 @@ fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Option<St
     Some(row)
 }
 
-/// The least number of shards for the stream's peaks and its warm throughput. A stream that was provisioned with fewer
-/// shards than a new one gets keeps its few, as at AWS, until its load grows.
+/// The minimum number of shards for the stream's peaks and its warm throughput. As at AWS, a stream that was
+/// provisioned with fewer shards than the on-demand default retains that count until its load grows.
 fn shards_wanted(row: &StreamRow) -> u32 {
     let shards_for = |rate: u64, of_shard: u64| rate.saturating_mul(ROOM).div_ceil(of_shard);
     let for_peaks = row.peaks.iter().map(|peak| {
@@ -215,7 +215,7 @@ fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Reshardin
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
     let wanted = shards_wanted(row) as usize;
     let rate_of = |shard: &ShardRow| rates.get(&shard.log).copied().unwrap_or_default();
-    // Crowded shards first, then the widest: only as many of these are split as are lacking.
+    // Split hot shards first, then as many of the widest shards as are needed to reach the required count.
     let width = |shard: &ShardRow| hash_of(&shard.last_hash) - hash_of(&shard.first_hash);
     open.sort_by_key(|shard| {
         (
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowded_shard_is_split_in_its_middle() {
+    fn hot_shard_is_split_at_its_midpoint() {
         let row = stream(4);
         assert!(steps(&row, 0, &bytes(&[MIB / 2; 4])).is_empty());
         let found = steps(&row, 0, &bytes(&[0, MIB / 2 + 2_000, 0, 0]));
@@ -319,19 +319,19 @@ mod tests {
     }
 
     #[test]
-    fn there_is_room_for_twice_the_peak_and_for_what_is_kept_warm() {
+    fn shard_count_covers_twice_the_peak_and_the_warm_throughput() {
         let mut row = with_peak(&stream(4), 7, &bytes(&[MIB, MIB, MIB / 2, MIB / 4])).unwrap();
         assert_eq!(shards_wanted(&row), 6);
         assert_eq!(splits(&steps(&row, 7, &HashMap::new())), [0, 1]);
         row.warm_mib_per_s = 7;
         assert_eq!(splits(&steps(&row, 7, &HashMap::new())), [0, 1, 2]);
-        // One round can at most double the shards: the rest follows in the next.
+        // One iteration can at most double the shard count. The next one adds the rest.
         row.warm_mib_per_s = 30;
         assert_eq!(splits(&steps(&row, 7, &HashMap::new())).len(), 4);
     }
 
     #[test]
-    fn a_peak_is_written_down_when_it_has_grown() {
+    fn peak_is_stored_only_after_significant_growth() {
         let row = with_peak(&stream(4), 7, &bytes(&[1_000, 0, 0, 0])).unwrap();
         assert!(with_peak(&row, 7, &bytes(&[1_100, 0, 0, 0])).is_none());
         let row = with_peak(&row, 7, &bytes(&[1_200, 0, 0, 0])).unwrap();
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_are_merged_when_thirty_days_had_no_need_of_them() {
+    fn shards_are_merged_after_thirty_days_of_low_load() {
         let mut row = stream(16);
         for day in 1..30 {
             row.peaks.push(DayPeak {
@@ -353,24 +353,24 @@ mod tests {
         }
         assert!(
             steps(&row, 29, &HashMap::new()).is_empty(),
-            "29 days are known"
+            "only 29 days of history"
         );
         let merges = steps(&row, 30, &HashMap::new());
         assert_eq!(merges.len(), 8);
         assert_eq!(merges[0], Resharding::Merge(0, 1));
         assert!(
             steps(&stream(2), 30, &HashMap::new()).is_empty(),
-            "two stay two"
+            "a stream below the default count is not merged"
         );
         row.shards.truncate(7);
         assert!(
             steps(&row, 30, &HashMap::new()).is_empty(),
-            "not half of them are too many"
+            "fewer than half of the shards are surplus"
         );
         row.warm_mib_per_s = 7;
         assert!(
             steps(&stream(200), 30, &bytes(&[MIB; 200])).is_empty(),
-            "there is an end"
+            "the shard limit stops further splits"
         );
     }
 }

@@ -1,5 +1,5 @@
-//! Queues on streams: each has a part in every shard of its stream, in the shard's partition. Receives take the same
-//! path as those of other queues.
+//! Queues on streams. Such a queue has state for every shard of its stream, in the shard's partition. Receives take the
+//! same path as those of other queues.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::broker::Broker;
 use crate::model::{Parts, ReceiveOptions, ReceivedMessage, Stream};
 use crate::queues::{GuardedReceive, Source, by_partition, in_order};
 
-/// A queue, and the stream that it is on.
+/// A queue and the stream that it consumes.
 #[derive(Clone, Debug)]
 pub struct StreamQueue {
     /// The stream.
@@ -25,28 +25,28 @@ pub struct StreamQueue {
     place: usize,
 }
 
-/// Which of a queue's records are meant.
+/// Selects a queue's live records or its dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Letters {
-    /// Its records.
+    /// The records that have not become dead letters.
     Live,
-    /// Its dead letters: records that were received too often.
+    /// The dead letters: records that were received too often.
     Dead,
 }
 
-/// What a receipt handle of a queue on a stream stands for.
+/// The decoded receipt handle of a queue on a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamReceipt {
     /// The shard's number.
     pub shard: u32,
-    /// The record's position in it.
+    /// The record's position in the shard.
     pub position: u64,
-    /// The receive that it is from.
+    /// Identifies the receive that issued the receipt.
     pub generation: u32,
 }
 
 impl StreamQueue {
-    /// The first queue of a stream for which `is_it` is true.
+    /// Finds the first queue of a stream that satisfies `matches`.
     pub fn find(stream: Arc<Stream>, is_it: impl Fn(&StreamQueueRow) -> bool) -> Option<Self> {
         let place = stream.row.queues.iter().position(is_it)?;
         Some(Self { stream, place })
@@ -57,7 +57,7 @@ impl StreamQueue {
         &self.stream.row.queues[self.place]
     }
 
-    /// The number by which records are claimed, and by which polls wait.
+    /// The ID under which records are claimed and polls wait.
     fn id(&self, letters: Letters) -> QueueId {
         QueueId(match letters {
             Letters::Live => self.row().queue,
@@ -71,7 +71,7 @@ fn is_in_use(row: &StreamQueueRow) -> bool {
     matches!(row.status(), StreamStatus::Active | StreamStatus::Updating)
 }
 
-/// A queue as a source of messages. Its parts are looked up for each round, as shards come and go.
+/// A queue on a stream as a message source. Its partitions are resolved for each pass, because resharding changes them.
 struct Receiving<'a> {
     broker: &'a Broker,
     queue: &'a StreamQueue,
@@ -95,8 +95,7 @@ impl Source for Receiving<'_> {
 }
 
 impl Broker {
-    /// The queue of that number. Catches up with the catalog's leader before it answers that there is none, or one that
-    /// is not in use.
+    /// Finds a queue by ID. If it is missing or not in use, catches up with the catalog's leader and tries again.
     #[boxed]
     pub async fn find_stream_queue(&self, queue: u64) -> Result<Option<StreamQueue>, RouteError> {
         let found = self.stream_queue(queue);
@@ -107,7 +106,7 @@ impl Broker {
         Ok(self.stream_queue(queue))
     }
 
-    /// The queue of that number in this node's copy of the catalog.
+    /// Finds a queue by ID in the local catalog.
     pub fn stream_queue(&self, queue: u64) -> Option<StreamQueue> {
         let catalog = self.router.catalog();
         let (account, region, name) = catalog.read(|catalog| {
@@ -126,7 +125,8 @@ impl Broker {
         StreamQueue::find(stream, |row| row.queue == queue)
     }
 
-    /// Up to `max` queues of an account in a region behind a name, by name, on streams that are `wanted`.
+    /// Lists up to `max` queues of an account and region whose names follow `after` and whose streams match
+    /// `is_selected`, ordered by name.
     pub fn stream_queues(
         &self,
         account: AccountId,
@@ -146,8 +146,8 @@ impl Broker {
         queues.collect()
     }
 
-    /// Claims records, waiting for a first one if asked. Dropping the future or its result releases them. In the
-    /// receipts of the messages `queue` is the shard's log.
+    /// Claims records, and waits up to `wait_ms` for the first one. Dropping the future or its result releases them.
+    /// The `queue` field of each receipt is the shard's log.
     #[boxed]
     pub async fn receive_from_stream(
         &self,
@@ -297,7 +297,7 @@ impl Broker {
         }))
     }
 
-    /// Has a partition apply a command on a queue, as [`Self::on_queue`] does.
+    /// Proposes a command for a queue on a stream. See [`Self::propose_to_queue`].
     async fn on_stream_queue(
         &self,
         queue: &StreamQueue,
@@ -312,7 +312,7 @@ impl Broker {
         self.on_queue(&source, partition, kind).await
     }
 
-    /// Configures the shards of a partition that did not know the queue; fails if the queue is gone.
+    /// Configures the shards in a partition that lacks the queue. Fails if the queue was deleted.
     async fn bring_stream_queue_up(
         &self,
         queue: u64,
@@ -333,7 +333,7 @@ impl Broker {
     }
 }
 
-/// The partitions with shards of the stream, each once, those of the oldest shards first.
+/// The distinct partitions of the stream's shards, those of the oldest shards first.
 fn parts_of(stream: &Stream, id: QueueId) -> Parts {
     let mut partitions: Vec<PartitionId> = Vec::new();
     for shard in stream.shards() {
@@ -349,8 +349,8 @@ fn parts_of(stream: &Stream, id: QueueId) -> Parts {
     }
 }
 
-/// The partition of a receipt's record. If the shard has expired, the partition of the stream's first shard, which will
-/// not know the log.
+/// The partition of a receipt's record. For an expired shard, it is the partition of the stream's first shard, which
+/// reports the record as not found.
 fn partition_of(queue: &StreamQueue, receipt: &StreamReceipt) -> PartitionId {
     let shard = queue.stream.shard(receipt.shard);
     let shard = shard.or_else(|| queue.stream.shards().next());

@@ -1,5 +1,5 @@
-//! Reads records of shards, and of archives of topics: from this node's own copy as far as it has applied, else from
-//! the leader's.
+//! Reads the records of shards and topic archives, from the local replica if there is one, and otherwise from the
+//! leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,33 +19,33 @@ use crate::broker::Broker;
 use crate::model::{Stream, log_of};
 use crate::state::streams::read_budgets::ReadBudgets;
 
-/// A reader that waits for the next record of a shard without a local copy asks the leader this often.
+/// Interval at which a waiting reader polls the leader of a shard that has no local replica.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The least that a record counts towards the limit of an answer's bytes.
+/// Minimum size that a record counts towards the byte limit of a response.
 const RECORD_BYTES_MIN: usize = 32;
 /// How long a read waits for the object store. It is below the timeout of a request to the leader, so that the caller
 /// receives the cause.
 const TIER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Shards whose ends are asked for at one time: each may take a read of the disk.
+/// Maximum number of shards whose ends are queried concurrently. Each query may need a disk read.
 const LOOKED_AT_ONCE_MAX: usize = 64;
 
-/// What a read found.
+/// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ShardRead {
     /// Records in order: `group` is the partition key, `payload` the data, `sent_at` when it arrived.
     pub records: Vec<Record>,
-    /// The position to go on from.
+    /// The position at which the next read starts.
     pub next: u64,
     /// How far `next` is behind the shard's end, in milliseconds.
     pub behind_ms: u64,
-    /// The shard is closed, and nothing of it is left to read.
+    /// The shard is closed, and all its records have been read.
     pub at_end: bool,
-    /// The shard's read limits are used up: nothing was read.
+    /// The shard's read limits are exhausted, so nothing was read.
     pub throttled: bool,
 }
 
-/// Where a shard begins and ends, as its leader knows it.
+/// The first and last positions of a shard, according to its leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShardEnds {
     /// The first position that can still be read; `next` if there is none.
@@ -54,14 +54,14 @@ pub struct ShardEnds {
     pub next: u64,
     /// The position of the first record that arrived at the requested time or later; `next` if there is none.
     pub since: u64,
-    /// Bytes that it has ever taken, partition keys included.
+    /// The total bytes ever written to the shard, including partition keys.
     pub bytes_taken: u64,
     /// When the last record arrived, if that was requested and the record can be read.
     pub newest_at: Option<Timestamp>,
 }
 
 impl Broker {
-    /// Reads from a position on, up to `records_max` records and `bytes_max` bytes, but at least one record.
+    /// Reads from position `from`, up to `records_max` records and `bytes_max` bytes, but at least one record.
     #[boxed]
     pub async fn read_shard(
         &self,
@@ -92,8 +92,8 @@ impl Broker {
             .await
     }
 
-    /// As [`Self::read_shard`], for a reader that has its position from elsewhere and must miss nothing: it stays at `from` only
-    /// if the shard ends there, and never because this node's copy is behind.
+    /// Like [`Self::read_shard`], for a reader that must not miss records. It returns no progress only if the shard
+    /// ends at `from`, never because the local replica lags.
     #[boxed]
     pub async fn read_shard_current(
         &self,
@@ -113,7 +113,7 @@ impl Broker {
         read.ok_or(RouteError::Unavailable)
     }
 
-    /// As [`Self::read_shard`], within AWS's limits for reads of a shard. The leader counts them, so the read always
+    /// Like [`Self::read_shard`], within AWS's read limits for a shard. The leader enforces them, so the read always
     /// goes to the leader.
     #[boxed]
     pub async fn read_shard_within_limits(
@@ -158,7 +158,7 @@ impl Broker {
         })
     }
 
-    /// As [`Self::read_shard`], but waits up to `wait` for a first record or the shard's end.
+    /// Like [`Self::read_shard`], but waits up to `wait` for a first record or the shard's end.
     #[boxed]
     pub async fn await_shard(
         &self,
@@ -189,7 +189,7 @@ impl Broker {
         }
     }
 
-    /// The shard's ends as its leader knows them, and where the records since `at` begin.
+    /// Queries the leader for the shard's ends, and for the position of the first record at or after `at`.
     #[boxed]
     pub async fn shard_ends(
         &self,
@@ -214,8 +214,8 @@ impl Broker {
         self.ask_ends(shard, &request).await
     }
 
-    /// The ends of every shard that users can see, and when its last record arrived, by number; `None` if its leader
-    /// does not answer.
+    /// The ends and last arrival time of every shard that is not pending, ordered by number. They are `None` if the
+    /// shard's leader does not respond.
     #[boxed]
     pub async fn look_at_shards(&self, stream: &Stream) -> Vec<(ShardRow, Option<ShardEnds>)> {
         let shards: Vec<ShardRow> = stream.shards().cloned().collect();
@@ -248,8 +248,8 @@ impl Broker {
         })
     }
 
-    /// The position that an open shard's next record gets, and how many bytes the shard has ever taken: from this
-    /// node's copy, else from the leader.
+    /// The position of an open shard's next record and the total bytes written to it, from the local replica or else
+    /// from the leader.
     pub(super) async fn shard_progress(&self, shard: &ShardRow) -> Result<(u64, u64), RouteError> {
         let partition = PartitionId(shard.partition);
         let group = self
@@ -265,7 +265,7 @@ impl Broker {
     }
 }
 
-/// Answers another node that reads a shard that this one leads.
+/// Handles a read of a shard that this node leads.
 pub(super) async fn answer_read(
     router: &Router,
     budgets: &ReadBudgets,
@@ -314,7 +314,7 @@ pub(super) async fn answer_read(
     Ok(reply.encode_to_vec().into())
 }
 
-/// Answers another node where a shard that this one leads begins and ends.
+/// Handles a request for the ends of a shard that this node leads.
 pub(super) async fn answer_ends(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
     let request = peer::ShardEndsRequest::decode(question.body).map_err(malformed)?;
     let log = QueueId(request.log);
@@ -347,8 +347,8 @@ pub(super) async fn answer_ends(router: &Router, question: Question) -> Result<B
     Ok(reply.encode_to_vec().into())
 }
 
-/// The group, if this node leads it and has applied what was committed before. A leader that has applied everything of
-/// earlier terms is not made to confirm its leadership.
+/// Returns the group if this node leads it and has applied the entries of earlier terms. Leadership is confirmed with a
+/// quorum only if that is not already the case.
 async fn led(router: &Router, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
     let group = router.route(partition).and_then(|route| route.led_group());
     match group {
@@ -357,7 +357,7 @@ async fn led(router: &Router, partition: PartitionId) -> Result<Arc<Group>, Remo
     }
 }
 
-/// Reads from this node's copy; `None` if that does not know the shard.
+/// Reads from the local replica. Returns `None` if it does not have the shard.
 async fn read_here(
     records_of: &Records,
     group: &Group,
@@ -387,8 +387,8 @@ async fn read_here(
                 let id = block_id(group.id(), block);
                 let this = ahead.take().filter(|read| read.id == id);
                 let this = this.unwrap_or_else(|| records_of.begin(id));
-                // Read ahead: a reader that needed more than one block needs the next one, too, if not in this call
-                // then in the one after.
+                // Read ahead: a reader that has needed more than one block will need the next one too, in this call or
+                // the next.
                 if !records.is_empty() {
                     let behind = group.read(|p| p.block_behind(block));
                     ahead = behind.map(|block| records_of.begin(block_id(group.id(), block)));
@@ -424,7 +424,7 @@ async fn read_here(
             None => Vec::new(),
         };
         if encoded.is_empty() {
-            // Nothing of the rest is kept, which happens in a topic's archive.
+            // No later record is retained, which can happen in a topic's archive.
             next = view.next;
         }
         for record in encoded {
@@ -512,8 +512,8 @@ fn unreadable(error: RouteError) -> RemoteError {
     }
 }
 
-/// The position of the first record that arrived at `at` or later. The index is exact to the minute; within it the
-/// records are searched.
+/// The position of the first record that arrived at `at` or later. The time index narrows it to a minute, and a binary
+/// search does the rest.
 async fn first_since(
     records: &Records,
     group: &Group,
@@ -535,7 +535,8 @@ async fn first_since(
     while first < behind {
         let middle = first + (behind - first) / 2;
         let record = record_at(records, group, log, middle, deadline).await?;
-        // An unreadable record counts as late enough: the reader will find out by itself.
+        // An unreadable record is treated as late enough, so that the reader encounters the error instead of skipping
+        // it.
         if record.is_some_and(|record| record.sent_at < at.as_millis()) {
             first = middle + 1;
         } else {

@@ -1,7 +1,6 @@
-//! Finishes changes of streams: shards that are new, split, merged or past their retention; queues on streams that are
-//! created, changed or deleted. It also measures the load of streams in on-demand mode, and begins to split and merge
-//! their shards. It runs on every node and acts on the one that leads the catalog; if that one is interrupted, the next
-//! leader continues.
+//! Completes asynchronous changes of streams: creating, splitting, merging and expiring shards, and creating, changing
+//! and deleting queues on streams. It also scales on-demand streams. It runs on every node but acts only on the
+//! catalog's leader, and a new leader resumes unfinished work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,9 +17,9 @@ use crate::broker::Broker;
 use crate::catalog::Changes;
 use crate::state::metadata_quota::Admission;
 
-/// Interval between two scans of all streams: closed shards expire.
+/// Interval between full scans, which find expired closed shards.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// Pause before a failed round is repeated.
+/// Delay before a failed iteration is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs until the process ends. Streams in on-demand mode are measured once in each window.
@@ -50,7 +49,7 @@ pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
                 }
             }
             for row in watch.look(&broker, &changes).await {
-                // Refused: the row has changed meanwhile, and is checked again in the next round.
+                // A conflict is ignored: the row has changed, and is checked again in the next iteration.
                 if let Err(error) = broker.change_stream(row).await {
                     tracing::warn!(%error, "failed to scale an on-demand stream; will retry");
                 }
@@ -91,7 +90,7 @@ fn has_expired(retention_hours: u32, shard: &ShardRow, now_ms: u64) -> bool {
 
 async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
     if row.status() == StreamStatus::Deleting || is_expired_feed(&row) {
-        // Refused: another node has done it.
+        // A rejection means that another node has already dropped the stream.
         return broker.drop_stream(row.stream).await.map(|_| ());
     }
     let now_ms = broker.router.catalog().group().now().as_millis();
@@ -99,7 +98,7 @@ async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
     row.shards
         .retain(|shard| !has_expired(retention_hours, shard, now_ms));
     if begin_queues(broker, &mut row, now_ms).await? {
-        // The shards are configured in the next step, by the row as the catalog will have it.
+        // The next step configures the shards from the stored row.
         return broker.change_stream(row).await.map(|_| ());
     }
     settle_queues(broker, &mut row).await?;
@@ -113,7 +112,7 @@ async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
         StreamStatus::Active | StreamStatus::Deleting => {}
     }
     row.consumers.iter_mut().for_each(|c| c.active = true);
-    // Refused: the row has changed meanwhile, and is checked again in the next round.
+    // A conflict is ignored: the row has changed, and is checked again in the next iteration.
     broker.change_stream(row).await.map(|_| ())
 }
 
@@ -121,7 +120,7 @@ fn is_unsettled(queue: &StreamQueueRow) -> bool {
     queue.status() != StreamStatus::Active
 }
 
-/// Determines where new queues begin in the existing shards. Returns whether there were any.
+/// Sets the start positions of new queues in the existing shards. Returns whether there were any new queues.
 async fn begin_queues(
     broker: &Broker,
     row: &mut StreamRow,
@@ -148,8 +147,8 @@ async fn begin_queues(
     Ok(any)
 }
 
-/// For each shard the position of the first record that arrived at `from` or later; without `from` the position of its
-/// next record.
+/// For each shard, the position of the first record that arrived at `from` or later, or of its next record if `from` is
+/// `None`.
 async fn starts(
     broker: &Broker,
     row: &StreamRow,
@@ -196,7 +195,7 @@ async fn settle_queues(broker: &Broker, row: &mut StreamRow) -> Result<(), Route
     Ok(())
 }
 
-/// Closes parents and opens their children. If more steps are needed for the wanted count, adds the next children.
+/// Closes parents and opens their children. If the desired shard count needs more steps, adds the next children.
 async fn update(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteError> {
     let parents: BTreeSet<u32> = replaced_shards(&row).collect();
     let places = (0..row.shards.len())

@@ -7,13 +7,14 @@ use crate::model::{hash_of, is_open};
 /// One step that replaces shards by new ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resharding {
-    /// Splits a shard. The second child begins at the hash key.
+    /// Splits a shard. The second child starts at the hash key.
     Split(u32, u128),
     /// Merges the first shard with an adjacent one.
     Merge(u32, u32),
 }
 
-/// So many open shards with equal shares of the hash keys, spread evenly over the partitions, with neighbours together.
+/// Creates `shards` open shards with equal hash key ranges, spread evenly over the partitions, with adjacent shards
+/// together.
 pub(super) fn equal_shares(shards: u32, partitions: &[u32]) -> Vec<ShardRow> {
     let of = |place: u32| place as usize * partitions.len() / shards as usize;
     let shares = (0..shards).filter_map(|place| Some((place, partitions.get(of(place))?)));
@@ -28,7 +29,7 @@ pub(super) fn equal_shares(shards: u32, partitions: &[u32]) -> Vec<ShardRow> {
         .collect()
 }
 
-/// The first hash key of shard `number`, of so many equal ones.
+/// The first hash key of shard `number` among `shards` equal ranges.
 fn first_of(number: u32, shards: u32) -> u128 {
     let (number, shards) = (u128::from(number), u128::from(shards.max(1)));
     // 2^128 * number / shards, in two steps, as 2^128 itself does not fit.
@@ -102,8 +103,9 @@ pub(super) fn with_children(
     row
 }
 
-/// The next steps towards `wanted` open shards with equal shares. First all shards that cross a boundary are split,
-/// each once; when none does, neighbours within one share are merged in pairs. Empty when the target is reached.
+/// The next steps towards `desired` open shards with equal ranges. First, every shard that crosses a target boundary is
+/// split once. When none does, adjacent shards within a target range are merged in pairs. The result is empty when the
+/// target is reached.
 pub(super) fn steps_towards(row: &StreamRow, wanted: u32) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
     open.sort_by_key(|shard| hash_of(&shard.first_hash));
@@ -147,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_share_a_partition() {
+    fn adjacent_shards_share_a_partition() {
         let partitions = |shards: u32, partitions: &[u32]| -> Vec<u32> {
             let shards = equal_shares(shards, partitions);
             shards.iter().map(|shard| shard.partition).collect()
@@ -155,11 +157,18 @@ mod tests {
         assert_eq!(partitions(3, &[7]), [7, 7, 7]);
         assert_eq!(partitions(6, &[7, 9]), [7, 7, 7, 9, 9, 9]);
         assert_eq!(partitions(5, &[7, 9]), [7, 7, 7, 9, 9]);
-        assert_eq!(partitions(2, &[7, 9, 8]), [7, 9], "no more than there are");
-        assert!(partitions(2, &[]).is_empty(), "no partition takes any");
+        assert_eq!(
+            partitions(2, &[7, 9, 8]),
+            [7, 9],
+            "extra partitions are unused"
+        );
+        assert!(
+            partitions(2, &[]).is_empty(),
+            "no partitions means no shards"
+        );
     }
 
-    /// Finishes the steps as the keeper and the catalog do.
+    /// Completes the steps as the reconciler and the catalog do.
     fn settle(mut row: StreamRow) -> StreamRow {
         let parents: Vec<u32> = levada_engine::replaced_shards(&row).collect();
         for shard in &mut row.shards {
@@ -191,8 +200,8 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_those_of_aws() {
-        // What AWS shows of a stream of three shards.
+    fn hash_key_ranges_match_aws() {
+        // The starting hash keys that AWS reports for a stream of three shards.
         let begins: Vec<String> = (0..3).map(|n| first_of(n, 3).to_string()).collect();
         assert_eq!(begins[1], "113427455640312821154458202477256070485");
         assert_eq!(begins[2], "226854911280625642308916404954512140970");
@@ -219,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_cut_stays_whole() {
+    fn invalid_split_adds_no_children() {
         let row = stream(2);
         for step in [
             Resharding::Split(0, 0),
@@ -232,7 +241,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_count_leads_to_any_other(from in 1_u32..40, to in 1_u32..40) {
+        fn resharding_reaches_any_count_from_any_count(from in 1_u32..40, to in 1_u32..40) {
             let mut row = stream(from);
             let mut rounds = 0;
             loop {

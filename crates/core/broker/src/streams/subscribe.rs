@@ -13,12 +13,12 @@ use tokio::sync::watch;
 use crate::broker::Broker;
 use crate::state::streams::subscriptions::{SubscriptionKey, SubscriptionRefused, Subscriptions};
 
-/// Time-out of asking a member for its subscription.
+/// Timeout of a query for a member's subscription.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {
-    /// Begins a subscription in place of the previous one, at whichever node that is. The receiver's `changed` fails
-    /// when the next subscription replaces this one.
+    /// Starts a subscription, replacing the consumer's previous one on any node. The receiver's `changed` fails when a
+    /// later subscription replaces this one.
     #[boxed]
     pub async fn begin_subscription(
         &self,
@@ -59,7 +59,7 @@ async fn refused_by(router: &Router, node: NodeId, body: Bytes) -> bool {
         .await;
     match reply.map(peer::SubscribeReply::decode) {
         Ok(Ok(reply)) => reply.too_soon,
-        // The member is down, or of a version that does not know the request.
+        // The member is down, or its version does not support the request.
         other => {
             tracing::debug!(%node, ?other, "failed to query a member for active shard subscriptions");
             false
@@ -67,7 +67,7 @@ async fn refused_by(router: &Router, node: NodeId, body: Bytes) -> bool {
     }
 }
 
-/// Answers another node at which a consumer subscribes.
+/// Handles a peer's announcement of a new subscription.
 pub(super) fn answer(
     router: &Router,
     subscriptions: &Subscriptions,

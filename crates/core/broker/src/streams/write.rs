@@ -1,4 +1,4 @@
-//! Puts records into shards. Answered when they are on the disks of a majority.
+//! Writes records to shards. A write is acknowledged when it is on the disks of a majority.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use crate::broker::Broker;
 use crate::model::Stream;
 
-/// A record that is to be put.
+/// A record to write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamRecord {
-    /// The hash key, which decides the shard.
+    /// The hash key, which selects the shard.
     pub hash: u128,
     /// The partition key.
     pub partition_key: String,
@@ -25,13 +25,13 @@ pub struct StreamRecord {
     pub span: Option<SpanContext>,
 }
 
-/// A record with its place in the request.
+/// A record with its index in the request.
 type Placed = (usize, StreamRecord);
 
 /// The result for one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Put {
-    /// It is kept.
+    /// The record was stored.
     Kept {
         /// The shard's number.
         shard: u32,
@@ -39,12 +39,12 @@ pub enum Put {
         opened_at: u64,
         /// See [`ShardRow::epoch`].
         epoch: u64,
-        /// The record's position in it, from 1.
+        /// The record's position in the shard, starting at 1.
         position: u64,
     },
-    /// It was over the shard's limits, and is not kept.
+    /// The record exceeded the shard's limits, and was not stored.
     Throttled,
-    /// It is not known whether it is kept.
+    /// The outcome is unknown.
     Failed,
 }
 
@@ -52,7 +52,7 @@ impl Broker {
     /// Puts records. Returns a result for each, in order. Records of one shard keep their order.
     ///
     /// # Errors
-    /// If none of them is kept, as far as this node knows.
+    /// The write failed for every record, though some may have been stored.
     #[boxed]
     pub async fn put_records(
         &self,
@@ -116,7 +116,7 @@ impl Broker {
         }
     }
 
-    /// Waits for a later version of the stream in this node's copy of the catalog, unless that has one already.
+    /// Waits until the local catalog has a later version of the stream.
     async fn newer(&self, stream: &Stream) -> Result<Arc<Stream>, RouteError> {
         let mut changes = self.router.catalog_changes();
         loop {

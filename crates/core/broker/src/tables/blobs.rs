@@ -1,7 +1,7 @@
 //! Blob stores: internal tables whose data is on disk (ADR 66).
 //!
-//! A store has a cluster-wide name and lives in one partition, so that a write of several blobs is atomic .
-//!  The leader serves all metadata. Chunks are immutable, so any replica can serve them.
+//! A store has a cluster-wide name and lives in one partition, so that a write of several blobs is atomic. The leader
+//! serves all metadata. Chunks are immutable, so any replica can serve them.
 
 use std::collections::BTreeMap;
 use std::slice;
@@ -230,7 +230,8 @@ impl Broker {
         Err(RouteError::Unavailable)
     }
 
-    /// As [`Self::list_blobs`], from the local replica, if this node leads it. The page may be stale.
+    /// Like [`Self::list_blobs`], from the local replica. Returns `None` unless this node is the leader. The page may
+    /// be stale.
     pub fn list_led_blobs(&self, store: &BlobStore, mut request: ListBlobs) -> Option<BlobPage> {
         request.table = store.id();
         let group = self.router.led_by_watch(store.partition())?;

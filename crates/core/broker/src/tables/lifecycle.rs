@@ -15,7 +15,7 @@ use crate::broker::Broker;
 use crate::model::{Table, is_own};
 
 impl Broker {
-    /// The table of that name; asks the catalog's leader before it says that there is none.
+    /// Finds a user table by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
     pub async fn find_table(
         &self,
@@ -29,7 +29,7 @@ impl Broker {
         self.find_any_table(account, region, name).await
     }
 
-    /// As [`Self::find_table`], the broker's own tables included.
+    /// Like [`Self::find_table`], including internal tables.
     pub(crate) async fn find_any_table(
         &self,
         account: AccountId,
@@ -55,8 +55,8 @@ impl Broker {
         self.state.tables.get(self.router.catalog(), &key, read)
     }
 
-    /// Up to `max` tables of an account in a region behind a name, by name; without the broker's own, which no user
-    /// sees.
+    /// Lists up to `max` tables of an account and region whose names follow `after`, ordered by name. Internal tables
+    /// are omitted.
     pub fn tables(
         &self,
         account: AccountId,
@@ -124,7 +124,7 @@ impl Broker {
             }
             other => return unexpected(other),
         };
-        // A partition whose leader cannot be reached now is configured later: by its leader when that sees the catalog,
+        // A partition whose leader is unreachable is configured later: when its leader sees the change in the catalog,
         // or by the first request that finds it out of date.
         let configured = self.configure_table(&table).await;
         // Until then, a write through a node with an outdated catalog would bypass a new feed.
@@ -143,8 +143,8 @@ impl Broker {
         };
         let dropped = self.update_catalog(catalog::Kind::DropTable(drop)).await?;
         if dropped.is_ok() {
-            // Drops the items at once, so that a node whose catalog is behind can't write or read any more. If that
-            // fails, the partition's leader does it when it sees the catalog.
+            // Drop the items immediately, so that a node with a stale catalog can no longer read or write them. If this
+            // fails, the partition's leader drops them when it sees the change in the catalog.
             let kind = command::Kind::DropQueue(proto::DropQueue {
                 queue: table.row.table,
             });
@@ -153,7 +153,7 @@ impl Broker {
         Ok(dropped)
     }
 
-    /// Configures a table's partition as its row says.
+    /// Configures a table's partition from its row.
     pub(super) async fn configure_table(&self, table: &Table) -> Result<(), RouteError> {
         let configure = proto::ConfigureTable {
             config: Some(table_config_of(&table.row)),
@@ -167,7 +167,7 @@ impl Broker {
         }
     }
 
-    /// How much a table holds.
+    /// The number of items in a table and their total size.
     #[boxed]
     pub async fn table_size(&self, table: &Table) -> Result<TableSizeReply, RouteError> {
         read::size(self, table).await

@@ -1,8 +1,8 @@
 //! Tables: their rows in the catalog, and writes to and reads from the partitions that hold them.
 //!
-//! All tables of an account in a region are in one partition, chosen with the first of them, so that a transaction over
-//! any of them is one command. Reads are answered by the leader, which makes sure that it still leads: every read is
-//! consistent.
+//! All tables of an account in a region share one partition, which is chosen when the first is created, so a
+//! transaction over any of them is one command. The leader serves reads after confirming its leadership, so every read
+//! is strongly consistent.
 
 mod blob_rpc;
 mod blobs;
@@ -18,7 +18,7 @@ use crate::state::State;
 
 pub use blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 
-/// Registers the answers to other nodes.
+/// Registers the handlers of peer requests.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     for method in [
         method::LIST_BLOBS,

@@ -1,4 +1,4 @@
-//! Reads items. The partition's leader answers, after it has made sure that it still leads.
+//! Reads items. The partition's leader serves each read after confirming its leadership.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use prost::Message as _;
 use crate::broker::Broker;
 use crate::model::Table;
 
-/// Attempts at one read, each of which may configure one more table that the partition did not know.
+/// Maximum number of attempts at a read. Each may configure one more table that the partition lacks.
 const ATTEMPTS_MAX: usize = 8;
 
 impl Broker {
-    /// Items of some tables of one partition, as they are at one moment.
+    /// Reads items from tables of one partition, as a consistent snapshot.
     #[boxed]
     pub async fn read_items(
         &self,
@@ -77,7 +77,7 @@ pub(super) async fn size(broker: &Broker, table: &Table) -> Result<TableSizeRepl
         .await
 }
 
-/// Answers another node that reads tables in a partition that this one leads.
+/// Handles a read of tables in a partition that this node leads.
 pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
     let group = router.led_and_current(question.partition).await?;
     let body = question.body;

@@ -1,4 +1,4 @@
-//! Writes items. Answered when they are on the disks of a majority.
+//! Writes items. A write is acknowledged when it is on the disks of a majority.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use levada_types::boxed;
 use crate::broker::Broker;
 use crate::model::Table;
 
-/// Attempts at one write, each of which may configure one more table that the partition did not know.
+/// Maximum number of attempts at a write. Each may configure one more table that the partition lacks.
 const ATTEMPTS_MAX: usize = 8;
 
 impl Broker {
-    /// Makes all writes or none. `tables` must have every table that they name, all in one partition.
+    /// Applies all writes or none. `tables` must contain every table that they name, all in one partition.
     #[boxed]
     pub async fn write_items(
         &self,
@@ -25,8 +25,8 @@ impl Broker {
         let puts = |action: &Option<item_write::Action>| {
             matches!(action, Some(item_write::Action::Put(_)))
         };
-        // Puts only: clients renew leases by updates, which must work as long as there is any room. A change feed
-        // stores a record for every write.
+        // Only puts are checked: clients renew leases with updates, which must work as long as any space is left. With
+        // a change feed, every write stores a record.
         let has_feeds = tables.iter().any(|table| !table.row.feeds.is_empty());
         if has_feeds || writes.writes.iter().any(|write| puts(&write.action)) {
             self.router.check_capacity(partition)?;
@@ -34,7 +34,7 @@ impl Broker {
         self.write_items_unchecked(tables, writes).await
     }
 
-    /// As [`Self::write_items`], without checking free space.
+    /// Like [`Self::write_items`], without checking free space.
     pub(crate) async fn write_items_unchecked(
         &self,
         tables: &[Arc<Table>],
@@ -55,7 +55,7 @@ impl Broker {
         Err(RouteError::Unavailable)
     }
 
-    /// Configures a table in a partition that did not know it, or only an older version of it.
+    /// Configures a table in a partition that lacks it or has an older version of it.
     pub(super) async fn bring_up_table(
         &self,
         tables: &[Arc<Table>],

@@ -11,9 +11,9 @@ use tokio::time::sleep;
 use super::timing::{INTERVAL, REQUEST_TIMEOUT, RETRY_PAUSE};
 use crate::broker::Broker;
 
-/// Batches that are deleted concurrently.
+/// Maximum number of batches that are deleted concurrently.
 const BATCHES_MAX: usize = 8;
-/// Requests in flight for one batch.
+/// Maximum number of requests in flight for one batch.
 const REQUESTS_MAX: usize = 4;
 
 pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {

@@ -73,7 +73,7 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
         let limit = limit.unwrap_or(u64::MAX);
         let over = shards.into_iter().filter(|shard| shard.bytes > limit);
         let partitions: BTreeSet<_> = over.map(|shard| shard.group.id()).collect();
-        // A request that fails is repeated in the next round.
+        // A failed request is repeated in the next iteration.
         join_all(partitions.into_iter().map(|partition| {
             timeout(
                 INTERVAL,

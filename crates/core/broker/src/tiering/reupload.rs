@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::delete::delete;
 use crate::broker::Broker;
 
-/// Asks the partition's leader to repair an object.
+/// Requests the repair of an object from its partition's leader.
 pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &TierError) -> Verdict {
     let partition = PartitionId(object.partition);
     let response = (broker.router).ask_leader_for(partition, method::REPAIR_OBJECT, object);

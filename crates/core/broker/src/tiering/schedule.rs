@@ -26,7 +26,7 @@ impl Schedule {
         self.active.insert(log);
     }
 
-    /// Records an upload's size or error. Only a shard with a backlog continues at once, which avoids tiny objects.
+    /// Records an upload's size or error. Only a shard with a backlog continues immediately, which avoids tiny objects.
     pub(super) fn finish(&mut self, log: LogId, result: Result<u64, String>, now: Instant) {
         self.active.remove(&log);
         self.errors.remove(&log);
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_shard_has_its_own_pause() {
+    fn delay_after_upload_depends_on_each_shards_result() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
         let logs = [0, 1, 2, 3].map(QueueId);
         for log in logs {

@@ -24,7 +24,7 @@ use crate::state::scrub::progress::Item;
 /// Without the marker, a missing object may only mean that the node has the wrong bucket.
 const STORE_UNVERIFIED: &str = "tiered storage is unavailable; run `levada tiering status`";
 
-/// Asks for a partition's first object at or after a position of a shard.
+/// A request for a partition's first object at or after a position of a shard.
 #[derive(Message)]
 struct FindRequest {
     #[prost(uint64, tag = "1")]
@@ -58,7 +58,7 @@ pub(super) async fn handle_find(router: Router, request: Question) -> Result<Byt
     Ok(response.unwrap_or_default().encode_to_vec().into())
 }
 
-/// Runs until the node stops. Returns at once if tiered storage is not configured.
+/// Runs until the node stops. Returns immediately if tiered storage is not configured.
 pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
     if broker.router.records().tier.options.is_none() {
         return;

@@ -33,13 +33,13 @@ pub struct TieringStatus {
     pub damage: Option<String>,
     /// The size of the local blocks that tiering applies to.
     pub local_bytes: u64,
-    /// Their configured limit.
+    /// The configured limit of `local_bytes`.
     pub local_bytes_limit: Option<u64>,
     /// Objects with unexpired records.
     pub objects: u64,
-    /// Their size.
+    /// The total size of `objects`.
     pub object_bytes: u64,
-    /// Those of them that belong to the cluster that this one was recovered from.
+    /// The objects that belong to the cluster that this one was recovered from.
     pub inherited_objects: u64,
     /// Entries of the deletion queues.
     pub pending_deletes: u64,

@@ -25,9 +25,9 @@ use super::schedule::Schedule;
 use super::timing::INTERVAL;
 use crate::broker::Broker;
 
-/// Concurrent uploads of a node. Each holds an object in memory.
+/// Maximum number of concurrent uploads on a node. Each holds an object in memory.
 const UPLOADS_MAX: usize = 3;
-/// Uploads that are planned at once, after which the largest shards are first again.
+/// Maximum number of uploads in one plan. The next plan starts with the largest shards again.
 const QUEUED_MAX: usize = 24;
 
 /// Starts an upload whenever a slot is free, so a request that hangs occupies only its own slot.
@@ -114,7 +114,7 @@ struct Upload<'a> {
     broker: &'a Broker,
     options: &'a TierOptions,
     shard: LocalShard,
-    /// At least one.
+    /// The blocks to upload. It is never empty.
     blocks: Vec<Block>,
     pending: Option<TieredObject>,
     key: Option<ObjectKey>,

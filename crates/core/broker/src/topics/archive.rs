@@ -1,7 +1,7 @@
 //! Reads the archive of a FIFO topic, and replays it to one subscription.
 //!
-//! The catalog has the replays, the topic's part how far each has come. The leader of the part carries them out, and
-//! the next leader continues from there.
+//! The catalog stores the replays, and the topic's partition stores their progress. That partition's leader runs them,
+//! and a new leader resumes them.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::broker::Broker;
 use crate::model::Topic;
 use crate::streams::{ShardEnds, ShardRead};
 
-/// Notifies of possible changes in the replays that this node has to carry out.
+/// Signals possible changes in the set of replays that this node must run.
 #[derive(Debug)]
 pub struct ReplayWatch {
     catalog: watch::Receiver<u64>,
@@ -41,8 +41,8 @@ impl ReplayWatch {
 }
 
 impl Broker {
-    /// Reads a topic's archive from a position on, up to `messages_max` messages and `bytes_max` bytes, but at least
-    /// one message. Of each message only its first form is returned.
+    /// Reads a topic's archive from position `from`, up to `messages_max` messages and `bytes_max` bytes, but at least
+    /// one message. Only the first variant of each message is returned.
     #[boxed]
     pub async fn read_archive(
         &self,
@@ -53,13 +53,13 @@ impl Broker {
     ) -> Result<ShardRead, RouteError> {
         let log = as_shard(topic)?;
         let mut read = self.read_shard(&log, from, messages_max, bytes_max).await?;
-        // Other forms are there only until they are delivered.
+        // Other variants are stored only until they are delivered.
         read.records.retain(|record| record.variant == 0);
         Ok(read)
     }
 
-    /// The ends of a topic's archive, and the position from which messages published at `at` or later are found. It may
-    /// be a little early: only the messages themselves tell the exact time.
+    /// The ends of a topic's archive, and the position of the first message published at `at` or later. That position
+    /// may be slightly early, because only the messages have exact times.
     #[boxed]
     pub async fn archive_ends(
         &self,
@@ -69,24 +69,24 @@ impl Broker {
         self.shard_ends(&as_shard(topic)?, at).await
     }
 
-    /// Whether this node leads the part with a topic's archive, and so carries out its replays.
+    /// Whether this node leads the partition of a topic's archive, and therefore runs its replays.
     pub fn leads_archive(&self, topic: &Topic) -> bool {
         self.archive_led(topic).is_some()
     }
 
-    /// Read from the leadership watch, so that a task that the watch has woken does not skip the topic.
+    /// Uses the leadership watch, so that a task that the watch has woken does not skip the topic.
     fn archive_led(&self, topic: &Topic) -> Option<Arc<Group>> {
         self.router.led_by_watch(*topic.partitions().first()?)
     }
 
-    /// The progress of a subscription's latest replay, if this node leads the topic's part and there was a replay.
+    /// The progress of a subscription's latest replay, if there was one and this node leads the topic's partition.
     pub fn replay_of(&self, topic: &Topic, subscription: u64) -> Option<ReplayOutcome> {
         let group = self.archive_led(topic)?;
         group.read(|p| p.replay_of(QueueId(topic.row.topic), subscription))
     }
 
-    /// The progress of the replay with this number, whichever node leads: the leader is asked by a replay step that
-    /// changes nothing.
+    /// The progress of the replay with this number. If it is not known locally, an empty replay step fetches it from
+    /// the leader.
     #[boxed]
     pub async fn replay_progress(
         &self,
@@ -106,13 +106,13 @@ impl Broker {
         self.replay(topic, step).await
     }
 
-    /// Items that wait to be shipped in the partition of a topic's archive, if this node leads it.
+    /// The number of items in the outbox of the archive's partition, if this node leads it.
     pub fn waiting_beside_archive(&self, topic: &Topic) -> Option<usize> {
         let group = self.archive_led(topic)?;
         Some(group.read(|p| p.outbox_waiting()))
     }
 
-    /// Whether a topic's archive keeps what is published.
+    /// Whether a topic archives published messages.
     pub fn has_archive(topic: &Topic) -> bool {
         topic_config_of(&topic.row).retention_ms > 0
     }
@@ -125,7 +125,7 @@ impl Broker {
         }
     }
 
-    /// Subscriptions whose latest replay this node has to carry out and has not finished, by number.
+    /// The subscriptions whose latest replay is unfinished and must run on this node, ordered by ID.
     pub fn replays_due(&self) -> Vec<Arc<Row>> {
         let rows: Vec<Arc<Row>> = self.router.catalog().read(|catalog| {
             let confirmed = catalog
@@ -150,8 +150,8 @@ impl Broker {
         rows.into_iter().filter(is_due).collect()
     }
 
-    /// Makes a step of a replay: begins it, delivers matching messages, or drops it. The step's topic is filled in
-    /// here; its destinations come from [`Broker::replay_destination`].
+    /// Applies a replay step, which starts the replay, delivers matching messages, or drops it. The step's `topic` is
+    /// overwritten; its destinations come from [`Broker::replay_destination`].
     #[boxed]
     pub async fn replay(&self, topic: &Topic, step: Replay) -> Result<ReplayOutcome, RouteError> {
         let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
@@ -175,7 +175,7 @@ impl Broker {
     }
 }
 
-/// The archive as a shard to read. Only a FIFO topic has one, and it has a single part.
+/// Presents the archive as a readable shard. Only a FIFO topic has an archive, and it has a single partition.
 fn as_shard(topic: &Topic) -> Result<ShardRow, RouteError> {
     let part = topic.partitions().first().ok_or(RouteError::Unavailable)?;
     Ok(ShardRow {

@@ -13,19 +13,19 @@ use crate::broker::Broker;
 use crate::model::Topic;
 use crate::state::topics::subscribers::Audience;
 
-/// Fan-outs pause while a partition has this many items to ship, so that they leave room for direct publishes.
+/// Fan-outs pause while a partition's outbox has this many items, to leave capacity for direct publishes.
 const OUTBOX_ITEMS_MAX: usize = 16_384;
-/// The attributes, such as filter policies, of one page.
+/// Maximum size of the subscription attributes, such as filter policies, in one page.
 const PAGE_ATTRIBUTE_BYTES_MAX: usize = 4 << 20;
 
-/// The oldest unfinished fan-out in one part of a topic.
+/// The oldest unfinished fan-out in one partition of a topic.
 #[derive(Clone, Copy, Debug)]
 pub struct PendingFanOut {
-    /// The topic's number.
+    /// The topic's ID.
     pub topic: u64,
-    /// The part.
+    /// The partition.
     pub partition: PartitionId,
-    /// The part's unfinished fan-outs, including this one.
+    /// The number of unfinished fan-outs in this topic partition, including this one.
     pub backlog: usize,
     progress: FanOut,
 }
@@ -44,7 +44,7 @@ impl PendingFanOut {
 
 /// The next subscriptions of a fan-out.
 pub struct FanOutPage {
-    /// The confirmed ones among them.
+    /// The confirmed subscriptions in the page.
     pub audience: Audience,
     through: u64,
 }
@@ -117,7 +117,7 @@ impl Broker {
         self.state.topics.fan_out_added.notified().await;
     }
 
-    /// Whether the partition has room for another page. Items for unavailable partitions do not count.
+    /// Whether the partition's outbox has capacity for another page. Items for unavailable partitions do not count.
     pub fn has_room_for_page(&self, partition: PartitionId) -> bool {
         let group = self.router.led_by_watch(partition);
         let Some(group) = group.filter(|_| self.router.accepts_messages(partition)) else {

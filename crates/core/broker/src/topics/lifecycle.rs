@@ -1,4 +1,5 @@
-//! Changes topics and subscriptions: first in the catalog, then in every part, and only then the request is answered.
+//! Changes topics and subscriptions. A change is applied to the catalog and then to every topic partition before it is
+//! acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::model::Topic;
 pub struct Subscribed {
     /// The subscription.
     pub row: SubscriptionRow,
-    /// There was one for that protocol and endpoint already, which is unchanged.
+    /// Whether a subscription with this protocol and endpoint already existed. If so, it is unchanged.
     pub existed: bool,
 }
 
@@ -35,8 +36,9 @@ impl Broker {
             Ok(topic) => topic,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        // Parts may be configured late, as nobody has subscribed yet. One whose leader cannot be reached now is
-        // configured by it when it sees the catalog, or by the first publish that finds it out of date.
+        // Failures are ignored, because the topic has no subscriptions yet. A partition whose leader is unreachable is
+        // configured when that leader sees the change in the catalog, or by the first publish that finds it out of
+        // date.
         let config = topic_config_of(&topic.row);
         let parts = topic.partitions.iter();
         join_all(parts.map(|partition| self.configure_topic(*partition, config))).await;
@@ -68,13 +70,14 @@ impl Broker {
         }
     }
 
-    /// Deletes a topic, whatever its version. Its subscriptions go with it: a thousand at once, the rest soon after.
+    /// Deletes a topic regardless of its version. Up to 1,000 subscriptions are deleted with it, and the reconciler
+    /// deletes the rest.
     #[boxed]
     pub async fn delete_topic(&self, topic: &Topic) -> Change<()> {
         let dropped = self.drop_topic(topic.row.topic).await?;
         if dropped.is_ok() {
-            // Drops the parts at once, so that a node whose catalog is behind can't publish any more. If that fails,
-            // the partition's leader does it when it sees the catalog.
+            // Drop the topic from its partitions immediately, so that a node with a stale catalog can no longer
+            // publish. If this fails, each leader drops it when it sees the change in the catalog.
             let drops = topic.partitions.iter().map(|partition| {
                 let queue = topic.row.topic;
                 self.router
@@ -94,12 +97,12 @@ impl Broker {
     }
 
     /// Creates a subscription, or returns the existing one for its protocol and endpoint. If it is confirmed, every
-    /// publish that begins after this has returned reaches it. With `delivery` it gets a delivery queue with these
+    /// publish that starts after this has returned reaches it. With `delivery`, it gets a delivery queue with these
     /// attributes.
     ///
     /// # Errors
-    /// If a part could not be updated. The subscription exists all the same: subscribing again finds it and updates the
-    /// parts.
+    /// A topic partition could not be updated. The subscription exists nevertheless, and subscribing again updates the
+    /// partitions.
     #[boxed]
     pub async fn subscribe(
         &self,
@@ -114,7 +117,7 @@ impl Broker {
     /// `delivery` it gets a delivery queue, as with `subscribe`, unless it has one.
     ///
     /// # Errors
-    /// As with `subscribe`: the change is made all the same.
+    /// See [`Self::subscribe`]. The change is stored in the catalog nevertheless.
     #[boxed]
     pub async fn set_subscription(
         &self,
@@ -152,10 +155,10 @@ impl Broker {
         Ok(Ok(Subscribed { row, existed }))
     }
 
-    /// Deletes a subscription, and what waits in its delivery queue; if `if_version` is not 0, only in that version.
+    /// Deletes a subscription and the messages in its delivery queue. A nonzero `if_version` must match its version.
     ///
     /// # Errors
-    /// If a part could not be updated: messages may go to the subscription a while longer.
+    /// A topic partition could not be updated, so the subscription may receive messages a little longer.
     #[boxed]
     pub async fn unsubscribe(&self, topic: u64, number: u64, if_version: u64) -> Change<()> {
         let drop = DropSubscription {
@@ -174,7 +177,7 @@ impl Broker {
         Ok(dropped)
     }
 
-    /// Configures every part of a topic as this node's copy of the catalog has it.
+    /// Configures every partition of a topic from the local catalog.
     pub(super) async fn configure_topic_parts(&self, topic: u64) -> Result<(), RouteError> {
         let found = self.router.catalog().read(|catalog| {
             let row = catalog.topic(topic)?;
@@ -186,7 +189,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Configures one part.
+    /// Configures a topic in one partition.
     pub(super) async fn configure_topic(
         &self,
         partition: PartitionId,

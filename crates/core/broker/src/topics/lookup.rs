@@ -12,7 +12,7 @@ use crate::model::Topic;
 use crate::state::topics::subscribers::Audience;
 
 impl Broker {
-    /// The topic of that name; asks the catalog's leader before it says that there is none.
+    /// Finds a topic by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
     pub async fn find_topic(
         &self,
@@ -25,7 +25,7 @@ impl Broker {
             .await
     }
 
-    /// As [`Self::find_topic`], but only in this node's copy of the catalog.
+    /// Finds a topic by name in the local catalog.
     pub fn known_topic(
         &self,
         account: AccountId,
@@ -41,14 +41,14 @@ impl Broker {
         cached.get(self.router.catalog(), &key, read)
     }
 
-    /// The topic of that number in this node's copy of the catalog.
+    /// Finds a topic by ID in the local catalog.
     pub fn topic(&self, topic: u64) -> Option<Arc<Topic>> {
         let catalog = self.router.catalog();
         let row = catalog.read(|catalog| catalog.topic(topic).cloned())?;
         Topic::from_row(row).map(Arc::new)
     }
 
-    /// Up to `max` topics of an account in a region behind a name, by name.
+    /// Lists up to `max` topics of an account and region whose names follow `after`, ordered by name.
     pub fn topics(
         &self,
         account: AccountId,
@@ -63,7 +63,7 @@ impl Broker {
         rows.into_iter().filter_map(Topic::from_row).collect()
     }
 
-    /// The audience of a topic's latest version in this node's copy of the catalog; `None` if it was deleted.
+    /// The subscribers of a topic's latest version in the local catalog, or `None` if the topic was deleted.
     pub fn audience(&self, topic: u64) -> Option<Arc<Audience>> {
         self.state
             .topics
@@ -85,13 +85,13 @@ impl Broker {
             .read(|catalog| catalog.subscription(number).cloned())
     }
 
-    /// The subscription of that number; asks the catalog's leader before it says that there is none.
+    /// Finds a subscription by ID. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
     pub async fn find_subscription(&self, number: u64) -> Result<Option<Arc<Row>>, RouteError> {
         self.find_row(|catalog| catalog.subscription(number)).await
     }
 
-    /// As [`Self::find_subscription`], for the one that waits to be confirmed with this token.
+    /// Like [`Self::find_subscription`], by the token of a pending confirmation.
     #[boxed]
     pub async fn find_subscription_by_token(
         &self,
@@ -101,7 +101,7 @@ impl Broker {
             .await
     }
 
-    /// As [`Self::find_subscription`], for a topic's subscription of a protocol and an endpoint.
+    /// Like [`Self::find_subscription`], by topic, protocol and endpoint.
     #[boxed]
     pub async fn find_subscription_of(
         &self,
@@ -123,7 +123,7 @@ impl Broker {
             .await
     }
 
-    /// Up to `max` subscriptions of a topic behind a number, by number; unconfirmed ones, too.
+    /// Lists up to `max` subscriptions of a topic whose IDs follow `after`, including unconfirmed ones, ordered by ID.
     pub fn subscriptions_of_topic(&self, topic: u64, after: u64, max: usize) -> Vec<Arc<Row>> {
         self.router.catalog().read(|catalog| {
             let found = catalog.subscriptions_of_topic(topic, after, max);
@@ -131,7 +131,8 @@ impl Broker {
         })
     }
 
-    /// Up to `max` subscriptions that an account owns in a region, behind a number, by number; unconfirmed ones, too.
+    /// Lists up to `max` subscriptions of an account and region whose IDs follow `after`, including unconfirmed ones,
+    /// ordered by ID.
     pub fn subscriptions_of_account(
         &self,
         account: AccountId,

@@ -1,8 +1,8 @@
-//! Topics: their rows in the catalog, their subscriptions, and publishing to a topic's parts.
+//! Topics: their rows in the catalog, their subscriptions, and publishing.
 //!
-//! The caller decides who gets a message, from an [`crate::Audience`]: the confirmed subscriptions of one version of the
-//! topic. A part refuses a message that was made for an older version than the part has, and every part has the new
-//! version before a change is answered: no node's publish misses a subscription that was acknowledged before.
+//! The caller chooses a message's destinations from [`crate::Subscribers`], the confirmed subscriptions of one version
+//! of the topic. A partition rejects a message that was prepared for an older version, and every partition has the new
+//! version before a change is acknowledged. A publish on any node therefore never misses an acknowledged subscription.
 
 mod archive;
 mod fan_out;

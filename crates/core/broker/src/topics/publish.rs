@@ -1,5 +1,5 @@
-//! Publishes messages to a topic's part. Answered when they, and everything needed to deliver them, are on the disks of
-//! a majority.
+//! Publishes messages to one partition of a topic. A publish is acknowledged when the messages and their destinations
+//! are on the disks of a majority.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,28 +19,28 @@ use tokio::time::Instant;
 use crate::broker::Broker;
 use crate::model::{Queue, Topic};
 
-/// Attempts at one publish, between which its part is configured with the topic's version.
+/// Maximum number of attempts at a publish. The partition is reconfigured between attempts.
 const ATTEMPTS_MAX: usize = 3;
 /// A publish to a standard topic with more destinations is split into commands of this many, of under 500 bytes each.
 /// From format 6 on, SNS stores a fan-out instead.
 const CHUNK_DESTINATIONS_MAX: usize = 16_384;
 /// The largest command. A log entry that exceeds one peer message could never be replicated.
 const COMMAND_BYTES_MAX: usize = levada_rpc::limits::BODY_BYTES_MAX / 8 * 7;
-/// The pause before a chunk is retried while the outboxes are full.
+/// Delay before a chunk is retried while the outboxes are full.
 const CHUNK_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// A message, in all the forms in which it is to be delivered.
+/// A message to publish, with all its encodings and destinations.
 #[derive(Clone, Debug)]
 pub struct Outgoing {
-    /// 16 bytes, the same in each attempt.
+    /// The message ID, which must be the same in every attempt.
     pub message_id: [u8; 16],
-    /// FIFO: required.
+    /// The message group, which a FIFO topic requires.
     pub group: String,
     /// FIFO: the first 16 bytes of the deduplication id's SHA-256.
     pub deduplication: Option<[u8; 16]>,
-    /// Its forms, of which an archive keeps the first. A form that no destination gets is not stored.
+    /// The encodings of the message. An archive stores the first; a variant that no destination uses is not stored.
     pub variants: Vec<Bytes>,
-    /// The queues that get it, and in which form.
+    /// The queues that receive the message.
     pub destinations: Vec<Destination>,
     /// Set if the message is traced.
     pub span: Option<SpanContext>,
@@ -49,15 +49,15 @@ pub struct Outgoing {
 /// A queue that gets a copy of a message.
 #[derive(Clone, Debug)]
 pub struct Destination {
-    /// The number of the subscription that it is for; 0: none.
+    /// The ID of the subscription, or 0 if there is none.
     pub subscription: u64,
-    /// The number of that subscription's latest replay; 0: there was none.
+    /// The number of that subscription's latest replay, or 0 if there was none.
     pub replay: u64,
     /// The queue.
     pub queue: Arc<Queue>,
-    /// The index of its form in the variants.
+    /// The index of the variant that the queue receives.
     pub variant: u32,
-    /// Appended to the form's bytes in that queue.
+    /// Bytes that are appended to the variant in this queue.
     pub suffix: Bytes,
     /// Whether the suffix is followed by the message's position in the topic, in 8 bytes, little endian.
     pub numbered: bool,
@@ -66,11 +66,11 @@ pub struct Destination {
 /// Why a publish failed. Nothing was published, unless the error is [`Self::Route`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PublishError {
-    /// The topic has changed. This node has the newer version now: choose the destinations anew from
-    /// [`Broker::audience`], and publish the messages again under the same ids.
+    /// The topic has changed, and this node now has the newer version. The caller must choose the destinations again
+    /// from [`Broker::subscribers`], and retry with the same message IDs.
     #[error("the topic was modified during the publish request")]
     Stale,
-    /// Too many published messages wait to be shipped to their queues.
+    /// Too many published messages await delivery to their queues.
     #[error("too many published messages are awaiting delivery")]
     Full,
     /// The messages have too many destinations for one command, and the topic does not allow splitting it.
@@ -78,7 +78,7 @@ pub enum PublishError {
         "the request matches too many subscriptions; publish smaller batches or use a standard topic"
     )]
     TooLarge,
-    /// It was not carried out, or its outcome is not known.
+    /// The publish failed, or its outcome is unknown.
     #[error(transparent)]
     Route(#[from] RouteError),
 }
@@ -94,7 +94,7 @@ impl Broker {
         topic: &Topic,
         messages: &[Outgoing],
     ) -> Result<Vec<Published>, PublishError> {
-        // Once a part may have the messages, the publish is finished there, as a send is.
+        // Once a partition may have the messages, the publish must finish there, like a send.
         let part = self.router.part_for_send(topic.partitions())?;
         if needs_chunks(topic, messages) {
             return Box::pin(self.publish_in_chunks(topic, part, messages)).await;
@@ -179,8 +179,9 @@ impl Broker {
         }
     }
 
-    /// Publishes a message unless some node has published it by this call, under the same id, within ten minutes. Where
-    /// the topic refuses it at first, as it is full or has just changed, that holds no more, and it is published as any other.
+    /// Publishes a message unless a node has already published the same ID through this method within ten minutes. If
+    /// the topic rejects every attempt, because it is full or has just changed, the message is published without
+    /// deduplication.
     #[boxed]
     pub async fn publish_once(
         &self,
@@ -206,12 +207,12 @@ impl Broker {
         fan_out_through: u64,
     ) -> Result<Option<Vec<Published>>, RouteError> {
         let messages = std::slice::from_ref(message);
-        // The part that remembers it must be the same for every node.
+        // Every node must use the same partition, because that partition deduplicates the message.
         let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
         self.router.check_capacity(part)?;
         let route = self.router.route(part).ok_or(RouteError::Unavailable)?;
         let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
-        // A refusal is remembered as a success is, so each attempt has a number of its own.
+        // A rejection is cached like a success, so each attempt needs a separate sequence number.
         for attempt in 1..=ATTEMPTS_MAX as u64 {
             let kind = command::Kind::Publish(self.publish_command(
                 topic,
@@ -293,7 +294,7 @@ impl Broker {
         Err(RouteError::Unavailable)
     }
 
-    /// Configures the topic in a part that did not know it, or only an older version of it.
+    /// Configures a topic in a partition that lacks it or has an older version of it.
     pub(super) async fn bring_up_topic(
         &self,
         topic: u64,
@@ -308,7 +309,7 @@ impl Broker {
         self.configure_topic(part, config).await
     }
 
-    /// The destination of a replayed message; `None` if its queue has no parts.
+    /// The destination of a replayed message, or `None` if its queue has no partitions.
     pub fn replay_destination(
         &self,
         topic: &Topic,
@@ -338,8 +339,8 @@ impl Broker {
     }
 }
 
-/// Chooses the part of the queue that gets the copy. Of a FIFO queue it is the group's, so that each group stays in
-/// order; of a standard queue it is the nearest.
+/// Chooses the queue partition that receives the message: the group's partition for a FIFO queue, which preserves the
+/// group's order, and the nearest one for a standard queue.
 fn resolve(
     to: &Destination,
     group: &str,

@@ -1,5 +1,5 @@
-//! Finishes the deletion of topics, and deletes subscriptions that were never confirmed. It runs on every node and acts
-//! on the one that leads the catalog; if that one is interrupted, the next leader continues.
+//! Completes the deletion of topics, and deletes subscriptions that were never confirmed. It runs on every node but
+//! acts only on the catalog's leader, and a new leader resumes unfinished work.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use levada_types::{Timestamp, boxed};
 
 use crate::broker::Broker;
 
-/// Interval between two rounds while the catalog does not change: unconfirmed subscriptions expire.
+/// Interval between scans while the catalog does not change. They find expired unconfirmed subscriptions.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
-/// Pause before a failed round is repeated.
+/// Delay before a failed iteration is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Limit of unconfirmed subscriptions that one round deletes.
+/// Maximum number of unconfirmed subscriptions that one iteration deletes.
 const PENDING_MAX: usize = 256;
 
 /// Runs until the process ends.
@@ -38,7 +38,7 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
     let next = || copy.read(|catalog| catalog.topics_being_dropped().next());
     while let Some(topic) = next() {
         match broker.drop_topic(topic).await? {
-            // Refused: another node has done it.
+            // `NoSuchTopic` means that another node has completed the deletion.
             Ok(()) | Err(CatalogRefusal::NoSuchTopic) => {}
             Err(refusal) => {
                 tracing::error!(
@@ -59,7 +59,7 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
             .collect()
     });
     for (topic, number, version) in old {
-        // Refused: it was confirmed meanwhile, or is gone.
+        // A rejection means that the subscription has since been confirmed or deleted.
         let _ = broker.unsubscribe(topic, number, version).await?;
     }
     Ok(())

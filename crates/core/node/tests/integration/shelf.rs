@@ -1,5 +1,5 @@
-//! The shared store ("shelf") on one node: values are stored, changed under a condition, listed in order and removed;
-//! and it is no user's table.
+//! Tests the shared store on one node: conditional writes, ordered listing, deletion, and that its table is hidden from
+//! users.
 
 use bytes::Bytes;
 use levada_broker::{Before, PutResult};
@@ -9,7 +9,7 @@ use levada_types::{AccountId, Region};
 use crate::cluster::start_node;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn things_are_kept_by_kind_and_name() {
+async fn shared_store_supports_conditional_writes_listing_and_deletion() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = start_node(NodeOptions::alone(dir.path(), 2)).await;
     let broker = node.broker();
@@ -19,10 +19,13 @@ async fn things_are_kept_by_kind_and_name() {
         let put = broker.put_shared(kind, name, value, &before).await;
         put.expect("a leader")
     };
-    // Before its table exists.
+    // Reads and deletes succeed before the table exists.
     assert_eq!(get("k", "a").await, None);
     assert_eq!(broker.list_shared("k", None, 9).await, Ok(Vec::new()));
-    broker.remove_shared("k", "a").await.expect("nothing to do");
+    broker
+        .remove_shared("k", "a")
+        .await
+        .expect("deleting a missing value succeeds");
 
     assert_eq!(put("k", "a", "1", Before::Nothing).await, PutResult::Done);
     assert_eq!(
@@ -48,7 +51,7 @@ async fn things_are_kept_by_kind_and_name() {
     assert_eq!(get("k", "a").await, None);
     assert_eq!(get("l", "a").await, Some(Bytes::from_static(b"5")));
 
-    // No user can see its table.
+    // The table is hidden from users.
     let region: Region = "shelf".parse().expect("a region");
     let found = broker
         .find_table(AccountId::DEFAULT, &region, ":shelf")

@@ -1,59 +1,59 @@
-//! The outbox: what would leave the broker is kept here for whoever reads it. What an entry says is up to its author.
+//! The storage of the SNS outbox, which holds outbound messages for operators to read. The entries are opaque here.
 //!
-//! Each entry has a line, which lists show in the order of arrival, and a text, in pieces, as the size of a table's
-//! items is limited. One command writes all of them or none, under names that follow from the entry's id: an entry that
-//! is put again, as after a lost answer, is there once. The outbox is bounded: the oldest entries make room.
+//! Each entry has a summary, which is listed in order of arrival, and a text, which is split into chunks because table
+//! items are limited in size. One command writes them atomically under keys derived from the entry's ID, so a retried
+//! put stores the entry once. When the outbox is full, the oldest entries are evicted.
 
 use bytes::{Bytes, BytesMut};
 use levada_broker::{Before, Broker, InternalTable, InternalWrite, PutResult, RouteError};
 use levada_types::boxed;
 
 const TABLE_NAME: &str = "outbox";
-/// Limit of entries that are kept.
+/// Maximum number of entries.
 const ENTRIES_MAX: u64 = 10_000;
-/// Limit of bytes that are kept, lines and texts: each copy of the partition has them in memory.
+/// Maximum total size of summaries and texts. Every replica of the partition holds them in memory.
 const BYTES_MAX: u64 = 32 * 1024 * 1024;
-/// When the outbox is full, 1/`FREED_DIVISOR` of both limits is freed, so that room is not made for each entry.
+/// A full outbox frees 1/`FREED_DIVISOR` of both limits, so that eviction does not run for every entry.
 const FREED_DIVISOR: u64 = 8;
-/// The kind of all lines. The kind of a piece is its entry's id.
+/// The kind under which summaries are listed. The kind of a chunk is its entry's ID.
 const LINES: &str = "lines";
-/// Least rows of an entry: its line, a copy of what the line says, and a piece of text.
+/// Minimum number of rows per entry: the listed summary, a copy of it under the entry's ID, and one chunk of text.
 const ROWS_MIN: u64 = 3;
-/// Limit of bytes in a piece.
+/// Maximum size of a chunk.
 const PIECE_BYTES_MAX: usize = 256 * 1024;
-/// Pieces that are read at one time.
+/// Number of chunks that one request reads.
 const PIECES_READ: usize = 4;
-/// Limit of entries that one command removes.
+/// Maximum number of entries that one command deletes.
 const DROPPED_MAX: usize = 100;
 
 /// An entry of the outbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OutboxEntry {
-    /// Its id.
+    /// The entry's ID.
     pub(crate) id: u64,
-    /// When it was put there, in milliseconds since the epoch.
+    /// The time at which it was added, in milliseconds since the epoch.
     pub(crate) at_ms: u64,
-    /// Its summary for lists; some hundred bytes.
+    /// The summary for listings, a few hundred bytes.
     pub(crate) about: Bytes,
-    /// Its full text.
+    /// The full text.
     pub(crate) text: Bytes,
 }
 
-/// An entry in a list.
+/// An entry in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OutboxLine {
-    /// Its place in the order: the next page of a list begins behind it.
+    /// The entry's sort key. The next page starts after it.
     pub(crate) place: String,
     /// The entry's summary.
     pub(crate) about: Bytes,
 }
 
-/// An entry's id as text.
+/// Formats an entry's ID.
 pub(crate) fn outbox_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
-/// The place before every entry of that time or later.
+/// The cursor that precedes every entry added at `at_ms` or later.
 pub(crate) fn outbox_place(at_ms: u64) -> String {
     format!("{at_ms:015}")
 }
@@ -62,7 +62,7 @@ fn piece_name(number: usize) -> String {
     format!("{number:06}")
 }
 
-/// A line's name: its time and id, and how many pieces its entry has.
+/// The key of a listed summary: the entry's time, ID and number of chunks.
 struct LineName {
     at_ms: u64,
     id: String,
@@ -88,7 +88,7 @@ impl LineName {
 pub(crate) struct OutboxStore<'a>(pub(crate) &'a Broker);
 
 impl OutboxStore<'_> {
-    /// Adds an entry. One that is there already stays as it is.
+    /// Adds an entry. An existing entry with the same ID is left unchanged.
     #[boxed]
     pub(crate) async fn put(&self, entry: &OutboxEntry) -> Result<(), RouteError> {
         let table = InternalTable::open_or_create(self.0, TABLE_NAME).await?;
@@ -121,7 +121,7 @@ impl OutboxStore<'_> {
         }
     }
 
-    /// Up to `max` lines behind a place, in order; empty only if there are none.
+    /// Lists up to `max` summaries after a cursor, oldest first. Only an empty page marks the end.
     #[boxed]
     pub(crate) async fn lines(
         &self,
@@ -138,7 +138,7 @@ impl OutboxStore<'_> {
         Ok(lines.collect())
     }
 
-    /// The newest line.
+    /// The newest summary.
     #[boxed]
     pub(crate) async fn last(&self) -> Result<Option<OutboxLine>, RouteError> {
         let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
@@ -148,10 +148,10 @@ impl OutboxStore<'_> {
         Ok(last.map(|(place, about)| OutboxLine { place, about }))
     }
 
-    /// An entry's summary and its text.
+    /// Reads an entry's summary and text.
     #[boxed]
     pub(crate) async fn get(&self, id: &str) -> Result<Option<(Bytes, Bytes)>, RouteError> {
-        // The kind of the lines is no entry's id.
+        // The kind of the listed summaries is not a valid entry ID.
         if id == LINES {
             return Ok(None);
         }
@@ -175,7 +175,7 @@ impl OutboxStore<'_> {
         }
     }
 
-    /// Removes entries older than `before_ms`, and if the outbox is full the oldest ones besides.
+    /// Deletes entries older than `before_ms` and, if the outbox is full, also the oldest entries.
     #[boxed]
     pub(crate) async fn make_room(&self, before_ms: u64) -> Result<(), RouteError> {
         let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
@@ -201,7 +201,7 @@ impl OutboxStore<'_> {
         }
     }
 
-    /// Whether there is room for another entry.
+    /// Whether the outbox has capacity for another entry.
     #[boxed]
     pub(crate) async fn has_room(&self) -> Result<bool, RouteError> {
         match InternalTable::open(self.0, TABLE_NAME).await? {
@@ -210,7 +210,7 @@ impl OutboxStore<'_> {
         }
     }
 
-    /// Whether it holds at least so many entries or bytes.
+    /// Whether the table has at least this many entries or bytes.
     async fn holds(
         table: &InternalTable<'_>,
         entries: u64,

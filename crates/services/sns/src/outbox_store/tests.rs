@@ -1,4 +1,4 @@
-//! The outbox on one node: entries are there once, in order and whole, and the oldest make room.
+//! Tests the outbox's storage on a single node.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ async fn lines(store: &OutboxStore<'_>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_are_kept_once_and_within_bounds() {
+async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = Node::start(NodeOptions::alone(dir.path(), 2))
         .await
@@ -42,33 +42,36 @@ async fn entries_are_kept_once_and_within_bounds() {
     let put = async |entry: OutboxEntry| store.put(&entry).await.expect("a leader");
     let get = async |id: u64| store.get(&outbox_id(id)).await.expect("a leader");
 
-    // Before its table exists.
+    // Reads and eviction succeed before the table exists.
     assert!(lines(&store).await.is_empty());
     assert_eq!((store.last().await, get(1).await), (Ok(None), None));
-    store.make_room(9).await.expect("nothing to do");
+    store
+        .make_room(9)
+        .await
+        .expect("eviction from a missing table succeeds");
 
-    // A text in several pieces, an empty one, and an entry that is put again.
+    // A text of several chunks, an empty text, and a repeated put.
     let long: Vec<u8> = (0..700 * KIB).map(|n| (n % 251) as u8).collect();
     put(entry(1, 20, long.clone())).await;
     put(entry(2, 10, Vec::new())).await;
     put(entry(1, 30, b"again".to_vec())).await;
     assert_eq!(lines(&store).await, ["line 2", "line 1"]);
     let last = store.last().await.expect("a leader");
-    assert_eq!(last.expect("a line").about, "line 1");
+    assert_eq!(last.expect("a summary").about, "line 1");
     let (about, text) = get(1).await.expect("an entry");
     assert!(about == "line 1" && text == long);
     assert_eq!(get(2).await, Some(("line 2".into(), Bytes::new())));
     assert_eq!(get(3).await, None);
     assert_eq!(store.get("lines").await, Ok(None));
 
-    // Old entries are removed with their pieces.
+    // Old entries are deleted with their chunks.
     store.make_room(20).await.expect("a leader");
     assert_eq!(
         (lines(&store).await, get(2).await),
         (vec!["line 1".to_owned()], None)
     );
 
-    // 50 MiB go in: the newest stay.
+    // After 50 MiB of writes, only the newest entries remain.
     let full = 200;
     for id in 10..10 + full {
         if !store.has_room().await.expect("a leader") {
@@ -78,14 +81,18 @@ async fn entries_are_kept_once_and_within_bounds() {
         put(entry(id, 100 + id, vec![7; 256 * KIB])).await;
     }
     let kept = lines(&store).await;
-    assert!((50..130).contains(&kept.len()), "{} are kept", kept.len());
+    assert!(
+        (50..130).contains(&kept.len()),
+        "{} entries remain",
+        kept.len()
+    );
     let newest: Vec<String> = (10..10 + full).map(|id| format!("line {id}")).collect();
     assert!(newest.ends_with(&kept), "{kept:?}");
     node.shutdown().await;
 }
 
 #[test]
-fn lines_stand_in_the_order_of_their_coming() {
+fn summary_keys_sort_by_arrival_time() {
     let name = |at_ms: u64, id: u64| {
         let id = outbox_id(id);
         LineName {

@@ -7,7 +7,7 @@ use levada_types::AccountId;
 /// The bytes that a node admits from each reserve of an account. They are counted from the point at which the account is
 /// full, so that an account that is far above its quota has reserves too.
 const RESERVE_BYTES: u64 = 4 * 1024 * 1024;
-/// Accounts whose rejections are counted.
+/// Maximum number of accounts whose rejections are counted.
 const COUNTERS_MAX: usize = 50_000;
 
 /// The reserves are separate, so that exhausting one cannot block the changes of another.

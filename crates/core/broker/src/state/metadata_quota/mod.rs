@@ -1,4 +1,4 @@
-//! What a broker handle and its node store for the metadata quota.
+//! The in-memory state of the metadata quota.
 
 pub(crate) mod ledger;
 

@@ -1,7 +1,8 @@
-//! The last failed delivery of each part of a delivery queue, kept in memory by the node that leads the part, so that
-//! an operator can see why messages wait. The workers of `notifications` record them, `queues::peek` reads them.
+//! The last failed delivery in each partition of a delivery queue, so that an operator can see why messages are
+//! waiting. The partition's leader holds it in memory. The SNS delivery workers record failures, and `queues::peek`
+//! reads them.
 //!
-//! Only parts that have failed have an entry, and no more than [`FAILURES_MAX`].
+//! Only queue partitions with a failure have an entry, up to [`FAILURES_MAX`].
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -9,20 +10,19 @@ use std::sync::{Mutex, PoisonError};
 use levada_router::proto;
 use levada_types::{PartitionId, QueueId, Timestamp};
 
-/// Limit of parts whose failures are kept, each some hundred bytes. Beyond it those that failed longest ago are
-/// dropped.
+/// Maximum number of entries, each a few hundred bytes. Beyond it, the oldest failure is evicted.
 const FAILURES_MAX: usize = 4_096;
 
 /// A failed attempt to deliver a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeliveryFailure {
-    /// When it failed, by the clock of the node that tried.
+    /// The time of the failure, by the clock of the delivering node.
     pub at: Timestamp,
-    /// The status code of the answer, if there was one.
+    /// The status code of the response, if there was one.
     pub status: Option<u16>,
-    /// The text of the answer, or why there was none. Whoever records it has made it short and removed secrets.
+    /// The response text, or the reason why there was no response. The caller must truncate it and remove secrets.
     pub detail: String,
-    /// When a message was last delivered since.
+    /// The time of the last successful delivery after the failure.
     pub delivered_at: Option<Timestamp>,
 }
 
@@ -46,18 +46,18 @@ impl DeliveryFailure {
     }
 }
 
-/// A part of a delivery queue.
+/// A partition of a delivery queue.
 type Key = (QueueId, PartitionId);
 
-/// The last failures that this node knows of.
+/// The last failures that this node has recorded.
 #[derive(Debug, Default)]
 pub(crate) struct Failures(Mutex<Kept>);
 
 #[derive(Debug, Default)]
 struct Kept {
-    /// The failure of each part, with a number that rises by one with each.
+    /// The failure of each queue partition, with its sequence number.
     by_part: BTreeMap<Key, (u64, DeliveryFailure)>,
-    /// The same parts by the failures' numbers, to find the oldest.
+    /// The same keys by sequence number, to find the oldest.
     by_number: BTreeMap<u64, Key>,
     next: u64,
 }
@@ -84,14 +84,14 @@ impl Failures {
         }
     }
 
-    /// The last failure of a part.
+    /// The last failure of a queue partition.
     pub(crate) fn of(&self, queue: QueueId, partition: PartitionId) -> Option<DeliveryFailure> {
         let kept = self.lock();
         let (_, failure) = kept.by_part.get(&(queue, partition))?;
         Some(failure.clone())
     }
 
-    /// Drops the failures of a partition: another node has led it meanwhile, and delivered from it.
+    /// Removes the failures of a partition. They are outdated once another node has been its leader.
     pub(crate) fn forget(&self, partition: PartitionId) {
         let mut kept = self.lock();
         kept.by_part.retain(|(_, of), _| *of != partition);
@@ -121,10 +121,10 @@ mod tests {
     }
 
     #[test]
-    fn a_part_has_its_last_failure_and_what_was_delivered_since() {
+    fn partition_retains_last_failure_and_later_delivery_time() {
         let failures = Failures::default();
         let (queue, partition) = key(7, 1);
-        // Deliveries of a part without a failure are not recorded.
+        // A delivery is not recorded unless the queue partition has a failure.
         failures.delivered((queue, partition), Timestamp::from_millis(5));
         assert_eq!(failures.of(queue, partition), None);
         failures.note((queue, partition), failure(10));
@@ -140,13 +140,13 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_forgotten_and_a_partition_that_was_another_nodes() {
+    fn oldest_failure_is_evicted_and_clearing_removes_one_partition() {
         let failures = Failures::default();
         let max = FAILURES_MAX as u64;
         for queue in 0..max {
             failures.note(key(queue, 1), failure(queue));
         }
-        // The first has failed again, so that the second is the oldest.
+        // The first queue fails again, which makes the second one the oldest.
         failures.note(key(0, 1), failure(max));
         failures.note(key(max, 2), failure(max + 1));
         assert_eq!(failures.of(QueueId(0), PartitionId(1)), Some(failure(max)));

@@ -16,18 +16,18 @@ use self::receive_order::Turns;
 use super::row_cache::Cached;
 use crate::model::Queue;
 
-/// What this node keeps of queues.
+/// The caches and wait lists of queues.
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) by_name: Cached<(AccountId, Region, QueueName), Queue>,
     pub(crate) by_number: Cached<QueueId, Queue>,
-    /// Parts of delivery queues with messages for subscriptions' endpoints.
+    /// The partitions of delivery queues that have messages to push.
     pub(crate) ready: ReadyParts,
-    /// The last failed delivery of each such part.
+    /// The last failed delivery in each partition of a delivery queue.
     pub(crate) failures: Failures,
-    /// Long polls at leaders on other nodes, on behalf of the polls that are parked here.
+    /// The requests that wait at remote leaders on behalf of this node's long polls.
     pub(crate) remote: RemotePolls,
-    /// Which part a receive asks first.
+    /// Decides which partition a receive tries first.
     pub(crate) turns: Turns,
 }
 
@@ -41,15 +41,16 @@ impl State {
         })
     }
 
-    /// Messages of a queue became claimable in a part that this node leads. Returns whether the queue is known.
+    /// Called when messages of a queue become claimable in a partition that this node leads. Returns whether the local
+    /// catalog has the queue.
     pub(crate) fn note_ready(
         &self,
         catalog: &CatalogCopy,
         queue: QueueId,
         partition: PartitionId,
     ) -> bool {
-        // A queue that this node's catalog does not have yet may be a delivery queue: the worker catches up with the
-        // catalog.
+        // A queue that the local catalog lacks may be a new delivery queue. The worker catches up with the catalog to
+        // find out.
         let known = self.numbered(catalog, queue);
         let is_pushed = match &known {
             Some(queue) => queue.subscription.is_some(),
@@ -61,7 +62,7 @@ impl State {
         known.is_some()
     }
 
-    /// This node has begun to lead the partition: notes what is claimable there already.
+    /// Marks the queues that already have claimable messages in a partition that this node has started to lead.
     pub(crate) fn take_over(&self, catalog: &CatalogCopy, group: &Group) {
         self.failures.forget(group.id());
         let claimable: Vec<QueueId> = group.read(|p| {

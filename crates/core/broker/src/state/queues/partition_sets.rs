@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 use levada_types::{PartitionId, QueueId};
 use tokio::sync::Notify;
 
-/// Parts of delivery queues that this node leads and in which messages became claimable, each once.
+/// The partitions of delivery queues that this node leads and in which messages have become claimable.
 #[derive(Default)]
 pub(crate) struct ReadyParts {
     parts: Mutex<BTreeSet<(QueueId, PartitionId)>>,
@@ -24,7 +24,7 @@ impl ReadyParts {
     }
 }
 
-/// Queue parts without a copy here for which this node has a request open at the leader.
+/// The queue partitions without a local replica for which this node has a request waiting at the leader.
 #[derive(Default)]
 pub(crate) struct RemotePolls(Mutex<BTreeSet<(QueueId, PartitionId)>>);
 

@@ -1,19 +1,20 @@
-//! Which part of a queue a receive asks first.
+//! The order in which a receive tries the partitions of a queue.
 //!
-//! That is one that this node leads. But a part whose leader has no consumers must not be starved by a busier one, so for a quarter of
-//! the time each part in turn is asked before those. Turns go by time and not by the count of receives: the callers of a busy node
-//! then go to another node together and share a proposal, where every fourth would make one of its own.
+//! Partitions that this node leads normally come first. That alone would starve a partition whose leader has no
+//! consumers, so for a quarter of the time one partition, in rotation, takes priority. The rotation uses time slices
+//! instead of counting receives: the receives of a busy node then go to a remote leader together and share a proposal.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A few commits long.
+/// Long enough for a few commits.
 const TURN: Duration = Duration::from_millis(50);
-/// One in so many turns is a part's; the others are for those that this node leads.
+/// One in this many time slices prioritizes a partition. The others prefer the partitions that this node leads.
 const ONE_IN: u64 = 4;
-/// 2^32 by the golden ratio. Its multiples spread evenly, and in the long run so do those that a consumer meets at a fixed rate of polls.
+/// 2^32 divided by the golden ratio. Its multiples spread evenly, even when a consumer samples them at a fixed poll
+/// rate.
 const GOLDEN: u32 = 0x9e37_79b9;
 
 pub(crate) struct Turns {
@@ -31,18 +32,20 @@ impl Default for Turns {
 }
 
 impl Turns {
-    /// Puts the parts into the order in which one receive asks them: the one whose turn it is, then by `distance`, and in rotation.
+    /// Sorts the partitions for one receive: the prioritized one first, then by `distance`, with ties in round-robin
+    /// order.
     pub(crate) fn order<P: Copy + Eq>(&self, parts: &mut [P], distance: impl Fn(P) -> u8) {
         if parts.len() < 2 {
             return;
         }
         let first = self.whose(parts.len()).map(|at| parts[at]);
         parts.rotate_left(self.receives.fetch_add(1, Ordering::Relaxed) % parts.len());
-        // Each distance is asked once: leaders may change meanwhile, and a sort may panic if its order does.
+        // Each distance is computed once, because leaders can change during the sort, and an inconsistent order can
+        // panic.
         parts.sort_by_cached_key(|part| (Some(*part) != first, distance(*part)));
     }
 
-    /// Of so many parts the one whose turn it is now, if any.
+    /// The index of the partition that has priority in the current time slice, if any.
     fn whose(&self, parts: usize) -> Option<usize> {
         let turn = (self.begun.elapsed().as_millis() / TURN.as_millis()) as u32;
         let lot = (u64::from(turn.wrapping_mul(GOLDEN)) * parts as u64 * ONE_IN) >> u32::BITS;
@@ -54,7 +57,7 @@ impl Turns {
 mod tests {
     use super::*;
 
-    /// The first of so many parts for a receive at a node that leads part 0.
+    /// The partition that a receive tries first on a node that leads partition 0.
     fn first(turns: &Turns, parts: usize) -> usize {
         let mut parts: Vec<usize> = (0..parts).collect();
         turns.order(&mut parts, |part| u8::from(part != 0));
@@ -62,7 +65,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn every_part_has_its_share_at_any_rate_of_polls() {
+    async fn every_partition_gets_its_share_at_any_poll_rate() {
         const POLLS: usize = 2_400;
         for (parts, pause_ms) in [(2, 7), (3, 50), (3, 1_000), (4, 200), (6, 20_000)] {
             let turns = Turns::default();
@@ -78,7 +81,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn callers_go_together_and_each_of_three_parts_is_first_within_about_a_second() {
+    async fn concurrent_receives_agree_and_each_partition_is_first_about_every_second() {
         let turns = Turns::default();
         let mut last = [Instant::now(); 3];
         for _ in 0..1_000 {
@@ -91,7 +94,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn parts_that_are_as_near_rotate() {
+    async fn partitions_at_equal_distance_rotate() {
         let turns = Turns::default();
         tokio::time::advance(TURN).await;
         let orders = [(); 3].map(|()| {

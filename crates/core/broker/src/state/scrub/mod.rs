@@ -28,7 +28,7 @@ pub(crate) struct Active {
     pub(crate) save_error: Option<String>,
 }
 
-/// What a scrubber shares with requests. It is empty while the scrubber does not run on this node.
+/// The state that a scrubber shares with requests. It is empty while the scrubber does not run on this node.
 #[derive(Default)]
 pub(crate) struct Shared {
     active: Mutex<Option<Active>>,

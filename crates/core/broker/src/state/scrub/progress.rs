@@ -9,7 +9,7 @@ use levada_types::PartitionId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-/// Findings in the list. With [`DETAIL_BYTES_MAX`], the state fits in a catalog value.
+/// Maximum number of findings in the list. With [`DETAIL_BYTES_MAX`], the state fits in a catalog value.
 const FINDINGS_MAX: usize = 200;
 const DETAIL_BYTES_MAX: usize = 600;
 /// With this many unverified items, the cause is probably common to all, and the pass waits instead of skipping more.
@@ -71,7 +71,7 @@ pub(crate) struct Finding {
     pub(crate) item: Item,
     pub(crate) condition: Condition,
     pub(crate) detail: String,
-    /// The delay and time of the next attempt; `None` retries at once.
+    /// The delay and time of the next attempt; `None` retries immediately.
     #[serde(skip)]
     retry: Option<(Duration, Instant)>,
 }
@@ -93,12 +93,12 @@ pub(crate) struct Progress {
     pub(crate) findings: Vec<Finding>,
     /// Findings of the latest pass that did not fit in the list.
     unlisted: u64,
-    /// Those of the previous pass, while a pass is running.
+    /// The unlisted findings of the previous pass, while a pass is running.
     previously_unlisted: u64,
 }
 
 impl Progress {
-    /// Unreadable state starts a pass, which finds the damage again.
+    /// Decodes stored progress. If it is unreadable, a new pass starts and finds any damage again.
     pub(crate) fn load(stored: Option<&[u8]>, now_ms: u64) -> Self {
         let mut new = Self {
             started_ms: now_ms,
@@ -203,8 +203,8 @@ impl Progress {
         finding.retry = Some((delay, Instant::now() + delay));
     }
 
-    /// Returns the new finding's index. In a full list, the first finding of a log replaces one of the log with the most, so
-    /// that every affected resource is named.
+    /// Returns the new finding's index. If the list is full, a log's first finding replaces one of the log with the
+    /// most findings, so that every affected resource is named.
     fn add(&mut self, item: Item) -> Option<usize> {
         if self.findings.len() >= FINDINGS_MAX {
             self.unlisted += 1;
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_list_names_every_log_and_is_refilled_by_another_pass() {
+    fn full_finding_list_names_every_log_and_triggers_another_pass() {
         let mut progress = Progress::load(None, 0);
         progress.start(0);
         for first in 0..300 {

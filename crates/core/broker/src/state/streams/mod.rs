@@ -7,13 +7,13 @@ pub(crate) mod watches;
 use super::row_cache::{Cached, OwnedName};
 use crate::model::Stream;
 
-/// What this node keeps of streams.
+/// The caches, rate limits and subscriptions of streams.
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) by_name: Cached<OwnedName, Stream>,
-    /// Counts the reads that keep to AWS's limits.
+    /// The usage of AWS's per-shard read limits.
     pub(crate) read_budgets: read_budgets::ReadBudgets,
-    /// The subscriptions to shards at this node.
+    /// The shard subscriptions that this node serves.
     pub(crate) subscriptions: subscriptions::Subscriptions,
     pub(crate) watches: watches::Watches,
 }

@@ -1,5 +1,5 @@
-//! Limits reads of a shard, for callers that keep to AWS's limits: five calls and 2 MiB a second. The leader counts, in
-//! memory; the next leader starts from zero.
+//! Enforces AWS's read limits of a shard, five calls and 2 MiB per second, for callers that opt in. The leader counts
+//! in memory, so a new leader starts from zero.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -7,11 +7,11 @@ use std::sync::Mutex;
 use levada_types::limits::{SHARD_READ_BYTES_PER_S, SHARD_READS_PER_S};
 use levada_types::{LogId, Timestamp};
 
-/// Limit of shards that are counted: at the limit those with nothing to pay off are dropped.
+/// Maximum number of tracked shards. At the limit, shards without outstanding usage are evicted.
 const SHARDS_MAX: usize = 16_384;
 
-/// What was read of one shard. A call is answered in full, however large the answer, and reads are refused for as many
-/// seconds as it takes to pay that off.
+/// The recent reads of one shard. A response can exceed the byte limit; later reads are then throttled until the excess
+/// is paid off.
 #[derive(Clone, Copy, Debug, Default)]
 struct Spent {
     second: u64,
@@ -33,7 +33,7 @@ impl Spent {
     }
 }
 
-/// The reads of the shards that this node leads.
+/// The read usage of the shards that this node leads.
 #[derive(Debug, Default)]
 pub(crate) struct ReadBudgets {
     spent: Mutex<HashMap<LogId, Spent>>,
@@ -60,7 +60,7 @@ impl ReadBudgets {
         has_room
     }
 
-    /// Counts the bytes of an answer.
+    /// Counts the bytes of a response.
     pub(crate) fn count_bytes(&self, log: LogId, bytes: u64) {
         let mut all = self.spent.lock().unwrap_or_else(|e| e.into_inner());
         if let Some(spent) = all.get_mut(&log) {
@@ -76,21 +76,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_has_five_calls_and_a_large_answer_is_paid_for_later() {
+    fn five_calls_per_second_are_admitted_and_large_response_throttles_later_calls() {
         let budgets = ReadBudgets::default();
         let takes = |log, ms| budgets.takes_call(QueueId(log), Timestamp::from_millis(ms));
         let five: Vec<bool> = (0..7).map(|_| takes(1, 1_000)).collect();
         assert_eq!(five, [true, true, true, true, true, false, false]);
-        assert!(takes(2, 1_000), "another shard has its own");
+        assert!(takes(2, 1_000), "each shard has a separate budget");
         assert!(takes(1, 2_000));
-        // As AWS has it: after 10 MiB nothing for five seconds.
+        // As at AWS, a 10 MiB response blocks reads for five seconds.
         budgets.count_bytes(QueueId(1), 5 * SHARD_READ_BYTES_PER_S);
         assert!(!takes(1, 2_100));
         assert!(!takes(1, 6_999));
         assert!(takes(1, 7_000));
         assert!(
             takes(1, 1_000),
-            "a clock that was set back takes nothing away"
+            "a clock that moves backwards does not reduce the budget"
         );
     }
 }

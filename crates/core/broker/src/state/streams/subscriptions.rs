@@ -1,10 +1,10 @@
-//! Subscriptions to shards: which consumer has a shard pushed, and at which node. A later subscription of the same
-//! consumer to the same shard replaces the earlier one, at whichever node, but is refused within seconds of it.
+//! The shard subscriptions (enhanced fan-out) that this node serves. A consumer's new subscription to a shard replaces
+//! its previous one on any node, but is rejected if that one is only a few seconds old.
 //!
-//! Each node has its own subscriptions, in memory. A new one is entered there, and then every other member is asked:
-//! one that has a recent subscription refuses, one that has an older one ends it. If two begin at the same moment, each
-//! finds the other's entry, and the one at the node with the lower id wins. A member that does not answer is not waited
-//! for for long: its subscription goes on until it ends by itself.
+//! Each node holds its subscriptions in memory. It registers a new one and then queries every other member. A member
+//! with a recent subscription rejects the new one; a member with an older one ends it. If two start concurrently, the
+//! node with the lower ID wins. The query to an unresponsive member times out quickly, and that member's subscription
+//! continues until it expires.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
@@ -14,18 +14,18 @@ use levada_types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How long after a subscription another one is refused.
+/// A new subscription is rejected for this long after the previous one.
 const REFUSED_FOR: Duration = Duration::from_secs(5);
-/// Limit of subscriptions that one node serves. Each may hold a few frames.
+/// Maximum number of subscriptions that one node serves. Each may buffer a few frames.
 const SUBSCRIPTIONS_MAX: usize = 4_096;
 
 /// A consumer and a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SubscriptionKey {
-    /// The stream's number.
+    /// The stream's ID.
     pub stream: u64,
-    /// When the consumer was registered, in milliseconds since the epoch: tells it from an earlier one of the same
-    /// name.
+    /// The consumer's registration time in milliseconds since the epoch, which distinguishes it from an earlier
+    /// consumer with the same name.
     pub registered_at: u64,
     /// The consumer's name.
     pub consumer: String,
@@ -33,12 +33,12 @@ pub struct SubscriptionKey {
     pub shard: u32,
 }
 
-/// Why there is no subscription.
+/// The reason why a subscription was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubscriptionRefused {
     /// The previous subscription is too recent.
     TooSoon,
-    /// The node serves as many as it can.
+    /// The node has reached its limit of subscriptions.
     TooMany,
 }
 
@@ -56,13 +56,13 @@ struct Table {
 struct Entry {
     number: u64,
     begun: Instant,
-    /// The other members have not all answered yet.
+    /// The other members have not all responded yet.
     is_asking: bool,
     /// Dropping it ends the subscription.
     ending: watch::Sender<()>,
 }
 
-/// A subscription that was entered in the table.
+/// The handle of a registered subscription.
 #[derive(Debug)]
 pub(crate) struct Begun {
     pub(crate) number: u64,
@@ -70,7 +70,7 @@ pub(crate) struct Begun {
 }
 
 impl Subscriptions {
-    /// Enters a subscription in place of the previous one.
+    /// Registers a subscription, replacing the previous one.
     pub(crate) fn begin(&self, key: SubscriptionKey) -> Result<Begun, SubscriptionRefused> {
         let mut table = self.lock();
         let now = Instant::now();
@@ -95,8 +95,8 @@ impl Subscriptions {
         Ok(Begun { number, ended })
     }
 
-    /// Called when all members have answered. Returns false if the entry was replaced or yielded to another node's
-    /// meanwhile.
+    /// Called when all members have responded. Returns false if the entry has since been replaced or has yielded to
+    /// another node's.
     pub(crate) fn stays(&self, key: &SubscriptionKey, number: u64) -> bool {
         let mut table = self.lock();
         let entry = table.entries.get_mut(key);
@@ -104,7 +104,7 @@ impl Subscriptions {
         entry.map(|entry| entry.is_asking = false).is_some()
     }
 
-    /// Removes an entry again, as another member has a recent subscription.
+    /// Removes a registration because another member has a recent subscription.
     pub(crate) fn withdraw(&self, key: &SubscriptionKey, number: u64) {
         let mut table = self.lock();
         if table.entries.get(key).is_some_and(|e| e.number == number) {
@@ -112,8 +112,8 @@ impl Subscriptions {
         }
     }
 
-    /// A consumer subscribes at the node `from`. Returns whether this node, `own`, refuses that, as it has a recent
-    /// subscription; an older one ends.
+    /// Handles a new subscription on the node `from`. Returns true if this node, `local`, has a recent one. An older
+    /// one is ended.
     pub(crate) fn refuses(&self, key: &SubscriptionKey, own: NodeId, from: NodeId) -> bool {
         let mut table = self.lock();
         let Some(entry) = table.entries.get(key) else {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_later_one_takes_over_and_a_sooner_one_is_refused() {
+    async fn resubscribe_is_rejected_within_interval_and_replaces_after_it() {
         let subscriptions = Subscriptions::default();
         let mut first = subscriptions.begin(key(0)).unwrap().ended;
         let refused = subscriptions.begin(key(0)).unwrap_err();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_at_another_node_takes_over_when_this_one_is_not_young() {
+    async fn remote_subscription_replaces_local_one_only_after_interval() {
         let subscriptions = Subscriptions::default();
         let mut begun = subscriptions.begin(key(0)).unwrap();
         assert!(subscriptions.stays(&key(0), begun.number));
@@ -182,20 +182,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn of_two_at_the_same_moment_one_stays() {
+    async fn concurrent_subscriptions_are_won_by_lower_node_id() {
         let subscriptions = Subscriptions::default();
         let begun = subscriptions.begin(key(0)).unwrap();
         assert!(subscriptions.refuses(&key(0), OWN, HIGHER));
         assert!(!subscriptions.refuses(&key(0), OWN, LOWER), "it yields");
         assert!(!subscriptions.stays(&key(0), begun.number));
-        // A refused subscription does not block the next one.
+        // A rejected subscription does not block the next one.
         let begun = subscriptions.begin(key(0)).unwrap();
         subscriptions.withdraw(&key(0), begun.number);
         assert!(subscriptions.begin(key(0)).is_ok());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_has_ended_makes_room() {
+    async fn ended_subscriptions_free_capacity() {
         let subscriptions = Subscriptions::default();
         let held: Vec<_> = (0..SUBSCRIPTIONS_MAX as u32)
             .map(|n| subscriptions.begin(key(n)).unwrap())

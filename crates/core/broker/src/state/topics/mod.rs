@@ -5,7 +5,7 @@ pub(crate) mod subscribers;
 use super::row_cache::{Cached, OwnedName};
 use crate::model::Topic;
 
-/// What this node keeps of topics.
+/// The caches of topics, and the notification of new fan-outs.
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) by_name: Cached<OwnedName, Topic>,

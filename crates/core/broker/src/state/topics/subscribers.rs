@@ -1,4 +1,4 @@
-//! The audience of a topic: its confirmed subscriptions, all of one version of the topic.
+//! A cache of each topic's confirmed subscriptions, as a consistent snapshot of one version of the topic.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -11,22 +11,22 @@ use levada_types::memory;
 
 use crate::model::Topic;
 
-/// Limit of subscriptions that are cached for publishing, of all topics; at the limit the cache is emptied.
+/// Maximum number of cached subscriptions over all topics. A full cache is cleared.
 const CACHED_MAX: usize = 262_144;
 /// A topic counts as at most this many subscriptions. Otherwise a very large topic and any other would evict each other
 /// on every publish.
 const WEIGHT_MAX: usize = CACHED_MAX / 16;
 /// Attributes, such as filter policies, count as one more subscription for this much memory.
 const BYTES_PER_WEIGHT: u64 = 1_024;
-/// Subscriptions that are read from the catalog under one lock, so that nothing waits long for it.
+/// Maximum number of subscriptions that are read under one catalog lock, so that it is never held for long.
 const READ_MAX: usize = 4_096;
-/// Attempts to read the subscriptions in pages, each of which fails if the topic changes between two pages. After them
-/// all are read in one go.
+/// Number of attempts at a paged read, which fails if the topic changes between pages. After that, all subscriptions
+/// are read under one lock.
 const PAGED_TRIES_MAX: usize = 4;
 
 /// One version of a subscription.
 pub struct Subscription {
-    /// The catalog's row.
+    /// The catalog row.
     pub row: Arc<Row>,
     attribute_weight: usize,
     derived: OnceLock<Box<dyn Any + Send + Sync>>,
@@ -59,7 +59,7 @@ impl Subscription {
     }
 }
 
-/// The confirmed subscriptions of one version of a topic, by number.
+/// The confirmed subscriptions of one version of a topic, ordered by ID.
 #[derive(Debug)]
 pub struct Audience {
     /// The topic, in that version.
@@ -71,7 +71,7 @@ pub struct Audience {
 }
 
 impl Audience {
-    /// An audience that is not cached.
+    /// Creates a snapshot that is not cached.
     pub(crate) fn of(topic: Arc<Topic>, rows: Vec<Arc<Row>>) -> Self {
         Self {
             topic,
@@ -81,13 +81,13 @@ impl Audience {
         }
     }
 
-    /// Its share of [`CACHED_MAX`]. A topic without subscriptions counts too.
+    /// The snapshot's share of [`CACHED_MAX`]. A topic without subscriptions counts too.
     fn weight(&self) -> usize {
         (self.subscriptions.len() + self.attribute_weight + 1).min(WEIGHT_MAX)
     }
 
-    /// A value that the caller keeps for the topic. It is handed on from version to version as long as the topic stays
-    /// cached; `None` if it was first made as another type.
+    /// A value that the caller attaches to the topic. Later versions inherit it as long as the topic stays cached.
+    /// Returns `None` if it was created with another type.
     pub fn kept<T: Clone + Default + Send + Sync + 'static>(&self) -> Option<T> {
         let kept = self.kept.get_or_init(|| Box::new(T::default()));
         kept.downcast_ref().cloned()
@@ -104,7 +104,7 @@ impl Audience {
     }
 }
 
-/// A cache of audiences.
+/// The latest known subscribers of each topic.
 #[derive(Default)]
 pub(crate) struct Audiences {
     by_topic: RwLock<HashMap<u64, Arc<Audience>>>,
@@ -136,7 +136,7 @@ impl Audiences {
         }
     }
 
-    /// The audience of a topic's latest version in this node's copy of the catalog; `None` if it was deleted.
+    /// The subscribers of a topic's latest version in the local catalog, or `None` if the topic was deleted.
     pub(crate) fn latest(&self, catalog: &CatalogCopy, topic: u64) -> Option<Arc<Audience>> {
         let version_of =
             |topic| catalog.read(|catalog| catalog.topic(topic).map(|row| row.version));
@@ -160,7 +160,7 @@ impl Audiences {
     }
 }
 
-/// A topic and its confirmed subscriptions, all of one version.
+/// Reads a topic and its confirmed subscriptions as of one version.
 fn rows_of(copy: &CatalogCopy, topic: u64) -> Option<(TopicRow, Vec<Arc<Row>>)> {
     for attempt in 0..=PAGED_TRIES_MAX {
         let max = if attempt < PAGED_TRIES_MAX {
@@ -175,7 +175,7 @@ fn rows_of(copy: &CatalogCopy, topic: u64) -> Option<(TopicRow, Vec<Arc<Row>>)> 
     None
 }
 
-/// The outer option is none if there is no such topic, the inner one if the topic changed between two pages.
+/// Returns `None` if the topic does not exist, and `Some(None)` if it changed between two pages.
 fn pages_of(
     copy: &CatalogCopy,
     topic: u64,
@@ -204,7 +204,7 @@ fn pages_of(
     }
 }
 
-/// Wraps rows, by number. A row that has not changed keeps its old [`Subscription`], with the values derived from it.
+/// Wraps rows that are ordered by ID. An unchanged row reuses its [`Subscription`], with the values derived from it.
 fn renewed(before: Option<&Audience>, rows: Vec<Arc<Row>>) -> Vec<Arc<Subscription>> {
     let before = before.map_or(&[][..], |audience| &audience.subscriptions);
     let mut before = before.iter().peekable();

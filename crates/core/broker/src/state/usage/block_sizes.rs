@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub(crate) struct BlockSizes {
-    /// By first position; 0 until the size is known.
+    /// The size of each block by its first position; 0 until the size is known.
     sizes: BTreeMap<u64, u64>,
     /// Blocks that have not been found in the block store yet.
     unknown: Vec<u64>,

@@ -24,7 +24,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Bytes by account number.
 type ByAccount = BTreeMap<u64, u64>;
-/// By partition number. Nodes exchange this map as JSON.
+/// Measurements by partition number. Nodes exchange this map as JSON.
 pub(crate) type ByPartition = BTreeMap<u32, Measurement>;
 
 /// One partition's share of [`StoredBytes`].
@@ -43,7 +43,7 @@ pub(crate) struct LocalUsage {
     latest: Mutex<ByPartition>,
 }
 
-/// The reusable part of a partition's previous measurement.
+/// The results of a partition's previous measurement that can be reused.
 #[derive(Default)]
 struct Cache {
     blocks: BTreeMap<LogId, BlockSizes>,
@@ -167,7 +167,7 @@ impl Cache {
             let id = |first| block_id(group.id(), BlockRef { queue, first });
             let store = &router.records().blocks;
             let original = blocks.total(|first| store.record_bytes(id(first)));
-            // The store's figure includes headers, but is lower once blocks have been compacted.
+            // The store's size includes headers, but is lower once blocks have been compacted.
             sizes.push((
                 queue,
                 original.min(store.log_bytes(group.id(), queue.0..=queue.0)),

@@ -36,7 +36,7 @@ const DIRECT_READS: &[&str] = &[
     "broker().receive(",
     "queues()?.receive(",
     ".receive_guarded(",
-    ".receive_from_part(",
+    ".receive_from_partition(",
     ".receive_in(",
     ".read_shard",
     ".await_shard(",

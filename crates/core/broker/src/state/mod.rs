@@ -1,6 +1,6 @@
 //! A node's in-memory state: caches, registered handlers, and what the background workers share with requests.
 //!
-//! Nothing here has a [`crate::Broker`] or sends a request to another node.
+//! These types are below the [`crate::Broker`] handle, and never refer to it.
 
 pub(crate) mod metadata_quota;
 pub(crate) mod metric_samples;

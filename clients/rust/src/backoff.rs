@@ -1,4 +1,4 @@
-//! Pauses between tries: each up to twice the last one, with jitter, bounded.
+//! Exponential backoff with jitter and an upper bound.
 
 use std::time::Duration;
 
@@ -11,20 +11,20 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// One more failure: how long to wait now.
+    /// Records a failure and returns the delay before the next attempt.
     pub(crate) fn next(&mut self) -> Duration {
         self.failures = self.failures.saturating_add(1);
         pause(self.failures, fastrand::f64())
     }
 
-    /// It worked.
+    /// Resets the backoff after a success.
     pub(crate) fn reset(&mut self) {
         self.failures = 0;
     }
 }
 
-/// The pause after so many failures in a row; `share` in 0..1 is the jitter. At least half of the whole, so that nobody comes back
-/// at once.
+/// The delay after `failures` consecutive failures; `share` in 0..1 is the jitter. At least half of the full delay, so
+/// that no retry is immediate.
 pub(crate) fn pause(failures: u32, share: f64) -> Duration {
     let doubled = 2_u32.saturating_pow(failures.saturating_sub(1));
     let whole = BACKOFF_MIN.saturating_mul(doubled).min(BACKOFF_MAX);
@@ -38,7 +38,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pauses_grow_and_are_bounded(failures in 1_u32.., share in 0.0..1.0) {
+        fn delays_grow_and_are_bounded(failures in 1_u32.., share in 0.0..1.0) {
             let now = pause(failures, share);
             prop_assert!(now >= BACKOFF_MIN / 2 && now <= BACKOFF_MAX);
             prop_assert!(pause(failures.saturating_add(1), share) >= now);

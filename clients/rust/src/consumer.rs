@@ -1,10 +1,10 @@
 //! Reads a stream with any number of workers, which share its shards by leases in a table, as Amazon's client library does.
 //!
 //! ```text
-//! worker.rs     looks at the leases, takes its share (decide.rs), makes missing ones (lineage.rs)
+//! worker.rs     scans the leases, takes its share (decide.rs), creates missing ones (lineage.rs)
 //!   runner.rs   one shard: reader, processor, checkpoints
 //!     reader.rs   poll.rs or fan_out.rs
-//!     keeper.rs   its lease: renewed, checkpointed, handed back
+//!     keeper.rs   renews, checkpoints and releases the lease
 //! table.rs      every call to the table; item.rs its items
 //! ```
 
@@ -135,7 +135,7 @@ pub enum ConsumerError {
 pub struct Consumer {
     stopping: watch::Sender<bool>,
     task: JoinHandle<Result<(), ConsumerError>>,
-    /// How it ended, once that is known.
+    /// The result, once the worker has stopped.
     outcome: Option<Result<(), ConsumerError>>,
 }
 

@@ -1,4 +1,4 @@
-//! A call that failed, in one form for both services: what was said, and whether it may be otherwise next time.
+//! The error of a Kinesis or DynamoDB request, and whether it is retryable.
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -27,7 +27,7 @@ impl CallError {
         self.code == code
     }
 
-    /// What the SDK says of a failed call.
+    /// Converts an SDK error.
     pub(crate) fn of<E>(action: &'static str, error: &SdkError<E, HttpResponse>) -> Self
     where
         E: ProvideErrorMetadata + std::error::Error + 'static,
@@ -36,7 +36,7 @@ impl CallError {
         Self::with_status(action, error, status.unwrap_or(0))
     }
 
-    /// The same of an error within a stream of events, which has no status.
+    /// Converts an error within an event stream, which has no HTTP status.
     pub(crate) fn of_event<E, R>(action: &'static str, error: &SdkError<E, R>) -> Self
     where
         E: ProvideErrorMetadata + std::error::Error + 'static,
@@ -73,7 +73,7 @@ impl CallError {
         }
     }
 
-    /// An answer that lacks what it must have.
+    /// The error for a response that lacks a required field.
     pub(crate) fn malformed(action: &'static str, what: &str) -> Self {
         Self {
             action,
@@ -84,7 +84,7 @@ impl CallError {
     }
 }
 
-/// Codes that say `later`; every failure of a server does.
+/// Whether an error is retryable: a transient error code, or any server error.
 fn may_pass(code: &str, status: u16) -> bool {
     status >= 500
         || status == 429
@@ -102,7 +102,7 @@ fn may_pass(code: &str, status: u16) -> bool {
         )
 }
 
-/// Waits for a call's answer, so long and no longer.
+/// Waits for a response, with a timeout.
 pub(crate) async fn within<T, E>(
     action: &'static str,
     timeout: Duration,

@@ -1,4 +1,4 @@
-//! Hash keys: where in a stream a partition key belongs. Pure.
+//! Hash keys, which map partition keys to shards. No I/O.
 
 use std::fmt;
 
@@ -74,7 +74,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_partition_key_has_the_hash_key_that_kinesis_gives_it() {
+    fn partition_key_hash_matches_kinesis() {
         // MD5 of the empty text and of "a", from RFC 1321, as numbers.
         let empty = 0xd41d_8cd9_8f00_b204_e980_0998_ecf8_427e;
         assert_eq!(HashKey::of(""), HashKey::new(empty));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_hash_key_is_refused() {
+    fn invalid_hash_keys_are_rejected() {
         for text in [
             "",
             "-1",
@@ -99,13 +99,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_hash_key_is_read_as_it_is_written(number: u128) {
+        fn hash_key_round_trips_through_text(number: u128) {
             let key = HashKey::new(number);
             prop_assert_eq!(HashKey::parse(&key.to_string()), Some(key));
         }
 
         #[test]
-        fn of_two_halves_exactly_one_holds_a_key(number: u128, cut in 1_u128..) {
+        fn exactly_one_of_two_adjacent_ranges_contains_key(number: u128, cut in 1_u128..) {
             let key = HashKey::new(number);
             let left = HashRange { first: HashKey::MIN, last: HashKey::new(cut - 1) };
             let right = HashRange { first: HashKey::new(cut), last: HashKey::MAX };

@@ -16,7 +16,7 @@ mod unpack;
 pub use pack::Packer;
 pub use unpack::{UserRecord, unpack};
 
-/// What an aggregated record begins with.
+/// The prefix of an aggregated record.
 const MAGIC: [u8; 4] = [0xF3, 0x89, 0x9A, 0xC2];
-/// The length of the MD5 behind the message.
+/// The length of the MD5 digest that follows the message.
 const DIGEST_BYTES: usize = 16;

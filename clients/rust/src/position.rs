@@ -1,4 +1,4 @@
-//! Where in a shard a user record is, and where a reader has got to. Pure.
+//! Record positions and checkpoints within a shard. No I/O.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_in_an_aggregated_record_covers_what_is_before_it_there() {
+    fn checkpoint_in_aggregated_record_covers_earlier_user_records() {
         let done = Checkpoint::At(at(
             "49590338271490256608559692538361571095921575989136588898",
             3,
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_of_an_unknown_checkpoint_is_not_guessed_at() {
+    fn unknown_checkpoint_is_rejected() {
         assert_eq!(Checkpoint::parse("SOMETHING", 0), None);
         assert_eq!(Checkpoint::parse("", 0), None);
     }
@@ -160,7 +160,7 @@ mod tests {
         }
 
         #[test]
-        fn a_checkpoint_is_read_as_it_is_written(sequence: u128, sub: u64) {
+        fn checkpoint_round_trips_through_text(sequence: u128, sub: u64) {
             let checkpoint = Checkpoint::At(at(&sequence.to_string(), sub));
             let read = Checkpoint::parse(checkpoint.word(), checkpoint.sub_sequence_number());
             prop_assert_eq!(read, Some(checkpoint));

@@ -1,7 +1,7 @@
-//! Puts records: gathered, aggregated, tried again, in order for each key.
+//! The producer: batches, aggregates and retries records, in order for each key.
 //!
-//! [`Producer::put`] hands a record to a task of its own (`pump.rs`) and waits only while the buffer is full. What comes of it is
-//! told by the [`Receipt`].
+//! [`Producer::put`] passes a record to a background task (`pump.rs`) and waits only while the buffer is full. The
+//! [`Receipt`] reports the result.
 
 mod call;
 mod lanes;

@@ -1,4 +1,4 @@
-//! The shards of a stream: what ListShards says of them, and which one a hash key belongs to.
+//! Lists the shards of a stream, and maps hash keys to them.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use crate::limits::{CALL_TIMEOUT, PAGES_MAX};
 pub(crate) struct Shard {
     pub(crate) id: Arc<str>,
     pub(crate) range: HashRange,
-    /// The one that was split, or the two that were merged.
+    /// The shard that was split, or the two that were merged.
     pub(crate) parents: Vec<String>,
-    /// Takes no more records.
+    /// Whether the shard accepts no more records.
     pub(crate) closed: bool,
 }
 
-/// All shards of a stream that the filter lets through; without one all that there are, closed ones too.
+/// Lists the shards that match the filter. Without a filter, lists all shards, including closed ones.
 pub(crate) async fn list(
     client: &Client,
     stream: &str,
@@ -71,7 +71,7 @@ impl Shard {
     }
 }
 
-/// The shards that take records, by their hash keys. Pure.
+/// The open shards, ordered by hash key.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ShardMap {
     open: Vec<Shard>,
@@ -85,24 +85,24 @@ impl ShardMap {
         Self { open, closed }
     }
 
-    /// How many take records.
+    /// The number of open shards.
     pub(crate) fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// By its place among those that take records.
+    /// The open shard with this index.
     pub(crate) fn get(&self, place: usize) -> Option<&Shard> {
         self.open.get(place)
     }
 
-    /// The place of the shard that takes a hash key. Where a gap is seen in the middle of a change, the one before it: the service
-    /// decides after all.
+    /// The index of the open shard for a hash key. For a gap seen during resharding, returns the preceding shard; the
+    /// service makes the final decision.
     pub(crate) fn place_of(&self, key: HashKey) -> usize {
         let behind = self.open.partition_point(|shard| shard.range.first <= key);
         behind.saturating_sub(1)
     }
 
-    /// The range of a shard, whether it still takes records or not.
+    /// The hash key range of an open or closed shard.
     pub(crate) fn range_of(&self, id: &str) -> Option<HashRange> {
         let mut all = self.open.iter().chain(&self.closed);
         all.find(|shard| &*shard.id == id).map(|shard| shard.range)
@@ -114,7 +114,7 @@ pub(crate) mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Shards that divide the ring evenly.
+    /// Shards that divide the hash key space evenly.
     pub(crate) fn even(count: u128) -> Vec<Shard> {
         let width = u128::MAX / count;
         let first = |n: u128| if n == 0 { 0 } else { n * width + 1 };
@@ -137,7 +137,7 @@ pub(crate) mod tests {
 
     proptest! {
         #[test]
-        fn a_hash_key_is_taken_by_the_shard_that_has_it(count in 1_u128..50, number: u128) {
+        fn hash_key_maps_to_shard_that_contains_it(count in 1_u128..50, number: u128) {
             let key = HashKey::new(number);
             let mut shards = even(count);
             shards.reverse();

@@ -1,4 +1,4 @@
-//! What a processor says how far it is with.
+//! The handle through which a processor records its progress.
 
 use tokio::sync::{mpsc, oneshot};
 
@@ -11,7 +11,7 @@ use crate::position::{Checkpoint, Position};
 pub struct Checkpointer {
     asks: mpsc::Sender<Ask>,
     written: Checkpoint,
-    /// The last user record that the processor was given.
+    /// The last user record delivered to the processor.
     given: Option<Position>,
 }
 
@@ -78,7 +78,7 @@ impl Checkpointer {
         &self.written
     }
 
-    /// A new processor: what the one before was given is not done by that.
+    /// Resets the state for a new processor: records delivered to its predecessor do not count as processed.
     pub(crate) fn begin(&mut self) {
         self.given = None;
     }
@@ -109,7 +109,7 @@ mod tests {
         }
     }
 
-    /// Says of every checkpoint that it is written.
+    /// Acknowledges every checkpoint request as written.
     async fn obedient(mut asks: mpsc::Receiver<Ask>) -> Vec<Change> {
         let mut written = Vec::new();
         while let Some(Ask::Write(change, told)) = asks.recv().await {
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_checkpoint_is_of_what_was_given_and_never_goes_back() {
+    async fn checkpoint_covers_only_delivered_records_and_never_moves_back() {
         let (asks, inbox) = mpsc::channel(ASKS_MAX);
         let keeper = tokio::spawn(obedient(inbox));
         let mut checkpointer = Checkpointer::new(asks, Checkpoint::TrimHorizon);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_processor_that_failed_was_given_is_not_done() {
+    async fn records_delivered_to_failed_processor_are_not_checkpointed() {
         let (asks, inbox) = mpsc::channel(ASKS_MAX);
         let keeper = tokio::spawn(obedient(inbox));
         let mut checkpointer = Checkpointer::new(asks, Checkpoint::TrimHorizon);
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_a_keeper_the_lease_is_lost() {
+    async fn checkpoint_after_renewal_task_exits_returns_lease_lost() {
         let (asks, inbox) = mpsc::channel(ASKS_MAX);
         drop(inbox);
         let mut checkpointer = Checkpointer::new(asks, Checkpoint::TrimHorizon);

@@ -1,10 +1,11 @@
-//! Which leases a worker takes. Pure: the time and the dice are given.
+//! Decides which leases a worker takes. No I/O: the caller supplies the time and the randomness.
 //!
-//! - A lease is free if nobody has it, or if its counter has stood still for the lease's duration *by this worker's own clock*. No
-//!   clock is compared with another one.
-//! - The parents of a shard are processed to their ends before it is free.
-//! - A worker takes free leases up to its fair share. If there is none, it takes a few from the worker that has most, as long as
-//!   that one has at least two more: then each theft makes the shares more even, and it comes to an end.
+//! - A lease is available if it has no owner, or if its counter has not changed for the lease duration *on this
+//!   worker's own clock*. Clocks are never compared.
+//! - A shard is available only after its parents are fully processed.
+//! - A worker takes available leases up to its fair share. If there are none, it steals a few from the most loaded
+//!   worker, provided that worker has at least two more. Each steal therefore evens out the load, and stealing
+//!   terminates.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 
 use super::lease::Lease;
 
-/// What a worker has seen of the counters.
+/// The lease counters that a worker has observed.
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
     seen: HashMap<String, Seen>,
@@ -26,7 +27,7 @@ struct Seen {
 }
 
 impl Observed {
-    /// Takes note of the leases as they are now; those that are gone are forgotten.
+    /// Records the current leases and discards the deleted ones.
     pub(crate) fn observe(&mut self, leases: &[Lease], now: Instant) {
         let mut seen = HashMap::with_capacity(leases.len());
         for lease in leases {
@@ -44,27 +45,27 @@ impl Observed {
         self.seen = seen;
     }
 
-    /// Whether the counter has stood still for so long.
+    /// Whether the counter has been unchanged for `duration`.
     fn stands_still(&self, lease: &Lease, now: Instant, duration: Duration) -> bool {
         let seen = self.seen.get(&lease.key);
         seen.is_some_and(|seen| now.duration_since(seen.since) >= duration)
     }
 }
 
-/// Who decides, and by what.
+/// The deciding worker and its limits.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rules<'a> {
     pub(crate) worker: &'a str,
-    /// A lease that is not renewed for so long is free.
+    /// A lease expires if it is not renewed within this time.
     pub(crate) lease_duration: Duration,
-    /// Leases that this worker has at most.
+    /// Maximum number of leases that this worker holds.
     pub(crate) leases_max: usize,
-    /// Leases that it takes from another worker at a time.
+    /// Maximum number of leases to steal from another worker at a time.
     pub(crate) steals_max: usize,
 }
 
-/// The leases to take, the whole of them at most once. `busy` are the shards that this worker reads, or is about to stop reading.
-/// `below(n)` gives a number below n.
+/// Returns the leases to take, without duplicates. `busy` holds the shards that this worker is reading or about to stop
+/// reading. `below(n)` returns a random number below n.
 pub(crate) fn choose<'a>(
     leases: &'a [Lease],
     observed: &Observed,
@@ -89,7 +90,7 @@ pub(crate) fn choose<'a>(
                 *loads.entry(owner).or_default() += 1;
                 owned.push((owner, lease));
             }
-            // Nobody's, a dead worker's, or this one's from before, which nobody renews.
+            // Unowned, expired, or left over from this worker's previous run.
             _ => free.push(lease),
         }
     }
@@ -97,7 +98,7 @@ pub(crate) fn choose<'a>(
     let total = free.len() + loads.values().sum::<usize>();
     let fair = total.div_ceil(loads.len()).min(rules.leases_max);
     if !free.is_empty() {
-        // In any order, so that workers that look at the same time do not all reach for the same one.
+        // Shuffle, so that workers that scan concurrently do not all pick the same lease.
         shuffle(&mut free, below);
         free.truncate(fair.saturating_sub(mine));
         return free;
@@ -106,7 +107,7 @@ pub(crate) fn choose<'a>(
     steal(owned, loads, mine, room, below)
 }
 
-/// Leases that somebody may read now.
+/// The leases whose shards may be read now.
 fn ready(leases: &[Lease]) -> impl Iterator<Item = &Lease> {
     let unended: HashSet<&str> = leases
         .iter()
@@ -114,7 +115,7 @@ fn ready(leases: &[Lease]) -> impl Iterator<Item = &Lease> {
         .map(|lease| lease.key.as_str())
         .collect();
     leases.iter().filter(move |lease| {
-        // A parent without a lease has expired, or lies before the position that the application began at.
+        // A parent without a lease has expired, or precedes the application's initial position.
         let waits = lease
             .parents
             .iter()
@@ -133,7 +134,7 @@ fn steal<'a>(
     let mut stolen = Vec::new();
     shuffle(&mut owned, below);
     for _ in 0..room {
-        // By the name too, or it would depend on the order of a map.
+        // Break ties by name, so that the result does not depend on map order.
         let most = loads.iter().max_by_key(|(owner, load)| (**load, **owner));
         let Some((victim, load)) = most.map(|(victim, load)| (*victim, *load)) else {
             break;
@@ -151,7 +152,7 @@ fn steal<'a>(
     stolen
 }
 
-/// Fisher and Yates.
+/// Fisher-Yates shuffle.
 fn shuffle<T>(items: &mut [T], below: &mut impl FnMut(usize) -> usize) {
     for last in (1..items.len()).rev() {
         items.swap(last, below(last + 1));

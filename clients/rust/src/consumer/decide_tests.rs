@@ -1,4 +1,4 @@
-//! Tests of the decisions: what is free, who gets what, and that it comes to rest.
+//! Tests of lease selection: expiry, stealing and convergence.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -50,7 +50,7 @@ fn take<'a>(leases: &'a [Lease], observed: &Observed, worker: &str, now: Instant
 }
 
 #[test]
-fn a_lease_is_free_once_its_counter_has_stood_still_under_our_eyes() {
+fn lease_expires_after_counter_is_observed_unchanged() {
     let begin = Instant::now();
     let mut theirs = owned(leases(1), "other");
     let mut observed = Observed::default();
@@ -67,7 +67,7 @@ fn a_lease_is_free_once_its_counter_has_stood_still_under_our_eyes() {
 }
 
 #[test]
-fn a_lease_that_was_never_seen_before_is_not_expired() {
+fn newly_observed_lease_is_not_expired() {
     let theirs = owned(leases(1), "other");
     let mut observed = Observed::default();
     let now = Instant::now();
@@ -95,7 +95,7 @@ fn children_wait_for_all_their_parents() {
 }
 
 #[test]
-fn one_is_taken_from_who_has_most_and_none_when_shares_are_even() {
+fn steals_from_most_loaded_worker_unless_balanced() {
     let now = Instant::now();
     let mut all = leases(6);
     for (n, lease) in all.iter_mut().enumerate() {
@@ -114,7 +114,7 @@ fn one_is_taken_from_who_has_most_and_none_when_shares_are_even() {
 }
 
 #[test]
-fn what_was_ours_before_a_restart_is_taken_at_once() {
+fn own_leases_are_retaken_immediately_after_restart() {
     let now = Instant::now();
     let mine = owned(leases(2), "me");
     let mut observed = Observed::default();
@@ -123,12 +123,13 @@ fn what_was_ours_before_a_restart_is_taken_at_once() {
 }
 
 proptest! {
-    // Each case is two hundred rounds of all workers.
+    // Each case runs 200 iterations of all workers.
     #![proptest_config(ProptestConfig::with_cases(32))]
 
-    /// Workers come, look in any order, and die: all leases are held by the living in the end, evenly, and then nothing moves.
+    /// Workers join, scan in any order, and die. Eventually the live workers hold all leases evenly, and no lease
+    /// moves.
     #[test]
-    fn it_comes_to_rest_with_even_shares(
+    fn lease_assignment_converges_to_even_shares(
         count in 1_u128..30,
         workers in 1_usize..7,
         dead in 0_usize..4,
@@ -137,7 +138,7 @@ proptest! {
         let mut dice = fastrand::Rng::with_seed(seed);
         let mut table: BTreeMap<String, Lease> =
             leases(count).into_iter().map(|lease| (lease.key.clone(), lease)).collect();
-        // The dead left theirs behind.
+        // Dead workers still own their leases.
         for lease in table.values_mut().filter(|_| dead > 0) {
             lease.owner = Some(format!("dead-{}", dice.usize(..dead)));
         }

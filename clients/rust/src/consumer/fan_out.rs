@@ -1,7 +1,7 @@
-//! Reads a shard by SubscribeToShard: a consumer of its own, to which records are pushed.
+//! Reads a shard with SubscribeToShard (enhanced fan-out), which pushes records to a registered consumer.
 //!
-//! A subscription ends after five minutes, or when the node behind it goes; the next one goes on from the number that the last
-//! event gave.
+//! A subscription ends after five minutes, or when its node fails. The next one resumes from the continuation sequence
+//! number of the last event.
 
 use aws_sdk_kinesis::Client;
 use aws_sdk_kinesis::primitives::event_stream::EventReceiver;
@@ -19,7 +19,7 @@ use crate::shards;
 
 type Events = EventReceiver<SubscribeToShardEventStream, SubscribeToShardEventStreamError>;
 
-/// Where a subscription is.
+/// The state of a subscription.
 pub(crate) struct FanOut {
     client: Client,
     consumer_arn: String,
@@ -59,7 +59,7 @@ impl FanOut {
         }
     }
 
-    /// The next event; subscribes as often as that needs.
+    /// Returns the next event, resubscribing as needed.
     pub(crate) async fn next(&mut self) -> Batch {
         loop {
             let Some(events) = &mut self.events else {
@@ -79,7 +79,7 @@ impl FanOut {
                         Err(error) => self.failed(&error),
                     }
                 }
-                // A kind of event that this version does not know.
+                // An event type that this version does not know.
                 Ok(Ok(Some(_))) => {}
                 Ok(Ok(None)) => {
                     debug!(shard = self.shard, "the subscription ended");
@@ -103,7 +103,7 @@ impl FanOut {
         warn!(shard = self.shard, %error, "the shard subscription failed; resubscribing");
     }
 
-    /// Gives a batch if the shard is gone.
+    /// Returns a final batch if the shard no longer exists.
     async fn subscribe(&mut self) -> Result<Option<Batch>, CallError> {
         const ACTION: &str = "SubscribeToShard";
         self.not_before = Instant::now() + SUBSCRIBE_PAUSE;
@@ -123,7 +123,7 @@ impl FanOut {
                 if listed.iter().any(|shard| *shard.id == *self.shard) {
                     return Err(error);
                 }
-                // It has expired with all its records.
+                // The shard has expired with all its records.
                 Ok(Some(Batch {
                     records: Vec::new(),
                     behind_ms: 0,
@@ -153,7 +153,7 @@ impl FanOut {
     }
 }
 
-/// The ARN of the application's consumer of a stream, which is registered if it is not yet.
+/// Returns the ARN of the application's stream consumer, registering it if necessary.
 pub(crate) async fn register(
     client: &Client,
     stream: &str,
@@ -187,7 +187,7 @@ pub(crate) async fn register(
                     .consumer_name(application)
                     .send();
                 match within("RegisterStreamConsumer", CALL_TIMEOUT, call).await {
-                    // Another worker was first.
+                    // Another worker registered it first.
                     Err(error) if !error.is("ResourceInUseException") => return Err(error),
                     _ => {}
                 }

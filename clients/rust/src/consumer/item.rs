@@ -1,6 +1,6 @@
-//! A lease as an item of the table, in the attributes of Amazon's client library. Pure.
+//! Converts between leases and DynamoDB items in KCL's format. No I/O.
 //!
-//! Attributes that are not known are never touched: a change names what it sets.
+//! Unknown attributes are preserved, because an update names only the attributes that it sets.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use super::lease::Lease;
 use crate::hash::HashRange;
 use crate::position::Checkpoint;
 
-/// The attributes, as the library names them.
+/// KCL's attribute names.
 pub(crate) mod names {
     pub(crate) const LEASE_KEY: &str = "leaseKey";
     pub(crate) const LEASE_OWNER: &str = "leaseOwner";
@@ -24,7 +24,7 @@ pub(crate) mod names {
     pub(crate) const LAST_HASH_KEY: &str = "endingHashKey";
 }
 
-/// An item.
+/// A DynamoDB item.
 pub(crate) type Item = HashMap<String, AttributeValue>;
 
 pub(crate) fn text(value: impl Into<String>) -> AttributeValue {
@@ -35,7 +35,7 @@ pub(crate) fn number(value: u64) -> AttributeValue {
     AttributeValue::N(value.to_string())
 }
 
-/// The item of a lease.
+/// Encodes a lease as an item.
 pub(crate) fn write(lease: &Lease) -> Item {
     use names::{
         CHECKPOINT, CHILDREN, FIRST_HASH_KEY, LAST_HASH_KEY, LEASE_COUNTER, LEASE_KEY, LEASE_OWNER,
@@ -56,7 +56,7 @@ pub(crate) fn write(lease: &Lease) -> Item {
         item.insert(LEASE_OWNER.to_owned(), text(owner));
     }
     for (name, shards) in [(PARENTS, &lease.parents), (CHILDREN, &lease.children)] {
-        // A set is never empty.
+        // DynamoDB rejects empty sets.
         if !shards.is_empty() {
             item.insert(name.to_owned(), AttributeValue::Ss(shards.clone()));
         }
@@ -68,7 +68,7 @@ pub(crate) fn write(lease: &Lease) -> Item {
     item
 }
 
-/// The lease of an item; `None` if it is something else, of which newer versions of the library keep several kinds here.
+/// Decodes a lease. Returns `None` for the other kinds of items that newer KCL versions store in the table.
 pub(crate) fn read(item: &Item) -> Option<Lease> {
     let string = |name: &str| item.get(name).and_then(|value| value.as_s().ok());
     let count = |name: &str| -> Option<u64> { item.get(name)?.as_n().ok()?.parse().ok() };
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_is_read_as_it_is_written() {
+    fn lease_round_trips_through_item() {
         assert_eq!(read(&write(&lease())), Some(lease()));
         let bare = Lease {
             owner: None,
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_has_the_types_of_amazons_library() {
+    fn item_uses_kcl_attribute_types() {
         let item = write(&lease());
         assert_eq!(item["leaseCounter"], AttributeValue::N("12".to_owned()));
         assert_eq!(
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_lease_is_left_alone() {
+    fn non_lease_items_are_ignored() {
         let leader = Item::from([
             ("leaseKey".to_owned(), text("Leader")),
             ("entityType".to_owned(), text("LEADER")),

@@ -1,8 +1,8 @@
-//! Keeps a lease: renews it, writes its checkpoints, hands it back. One task a lease, the only one that writes it while it is held,
-//! so every write knows the counter of the one before.
+//! Renews, checkpoints and releases a lease. Each held lease has one task, which is its only writer, so every write
+//! knows the previous counter.
 //!
-//! A lease that could not be renewed for its duration counts as lost, by this worker's own clock, begun before the request was sent:
-//! no other worker takes it earlier.
+//! A lease that was not renewed within its duration counts as lost. The duration is measured on this worker's clock
+//! from before the request was sent, so no other worker can take the lease earlier.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use super::table::{Table, WriteError};
 use crate::backoff::Backoff;
 use crate::position::Checkpoint;
 
-/// What a keeper is asked for.
+/// A request to the renewal task.
 #[derive(Debug)]
 pub(crate) enum Ask {
-    /// Write this, and say whether it is written.
+    /// Write this change and report the result.
     Write(Change, oneshot::Sender<Result<Checkpoint, LeaseLost>>),
 }
 
@@ -27,9 +27,9 @@ pub(crate) enum Ask {
 #[error("the shard lease has expired or was taken by another worker")]
 pub struct LeaseLost;
 
-/// Renews a lease that was just taken, until it is lost, ended or handed back, or nobody asks any more.
+/// Renews a newly acquired lease until it is lost, finished or released, or the request channel closes.
 ///
-/// `held` is true until then. `since` is when the lease was asked for.
+/// `held` is true until then. `since` is when the request that acquired the lease was sent.
 pub(crate) async fn keep(
     table: Table,
     lease: Lease,
@@ -44,21 +44,21 @@ pub(crate) async fn keep(
         duration,
         valid_until: since + duration,
     };
-    // Three tries fit into the time.
+    // Allows three attempts per lease duration.
     let mut beat = tokio::time::interval(duration / 3);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     beat.reset();
     loop {
         tokio::select! {
             ask = asks.recv() => {
-                // The reader is gone without a word: it panicked, or it was aborted. The lease expires.
+                // The reader panicked or was aborted. Let the lease expire.
                 let Some(Ask::Write(change, told)) = ask else { return };
                 let last = matches!(change, Change::End(_) | Change::Release);
                 let written = keeper.write(&change).await;
                 if last || written.is_err() {
                     held.send_replace(false);
                 }
-                // Who asked may be gone.
+                // The requester may have been dropped.
                 let _ = told.send(written.map(|()| keeper.lease.checkpoint.clone()));
                 if last || written.is_err() {
                     return;
@@ -82,7 +82,7 @@ struct Keeper {
 }
 
 impl Keeper {
-    /// Writes until it is known to be written, or the lease is lost.
+    /// Retries until the write is confirmed or the lease is lost.
     async fn write(&mut self, change: &Change) -> Result<(), LeaseLost> {
         let mut backoff = Backoff::default();
         loop {
@@ -95,7 +95,7 @@ impl Keeper {
                 );
                 return Err(LeaseLost);
             }
-            // An answer that got lost does not take all the time that is left.
+            // A lost response must not use up all the remaining time.
             let timeout = timeout.min(self.duration / 3);
             let wanted = change.apply(&self.lease, self.lease.owner.as_deref().unwrap_or_default());
             match self.table.write(&self.lease, change, timeout).await {
@@ -104,14 +104,14 @@ impl Keeper {
                     return Ok(());
                 }
                 Err(WriteError::Lost(Some(now))) if *now == wanted => {
-                    // It was written by a try whose answer got lost: nobody else writes under this worker's name.
+                    // An attempt whose response was lost succeeded: only this worker writes under its name.
                     self.written(*now, began);
                     return Ok(());
                 }
                 Err(WriteError::Lost(Some(now)))
                     if now.owner == self.lease.owner && now.counter == wanted.counter =>
                 {
-                    // An earlier write whose answer got lost; this one goes on top of it.
+                    // An earlier write succeeded although its response was lost. Retry on top of it.
                     self.lease = *now;
                 }
                 Err(WriteError::Lost(_)) => {

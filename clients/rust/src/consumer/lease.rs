@@ -1,4 +1,4 @@
-//! A lease: who reads a shard, and how far. Pure.
+//! A lease: the owner of a shard and its checkpoint. No I/O.
 
 use crate::hash::HashRange;
 use crate::position::Checkpoint;
@@ -11,10 +11,10 @@ pub(crate) struct Lease {
     pub(crate) key: String,
     /// The worker that reads it.
     pub(crate) owner: Option<String>,
-    /// One more with every write. A lease whose counter stands still is nobody's.
+    /// Incremented by every write. A lease whose counter stops changing has expired.
     pub(crate) counter: u64,
     pub(crate) checkpoint: Checkpoint,
-    /// How often it went to another worker since the last checkpoint.
+    /// The number of owner changes since the last checkpoint.
     pub(crate) owner_switches: u64,
     pub(crate) parents: Vec<String>,
     pub(crate) children: Vec<String>,
@@ -23,7 +23,7 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// A lease that nobody has yet.
+    /// Creates an unowned lease.
     pub(crate) fn new(shard: &Shard, checkpoint: Checkpoint) -> Self {
         Self {
             key: shard.id.to_string(),
@@ -43,23 +43,23 @@ impl Lease {
     }
 }
 
-/// What is written over a lease.
+/// An update to a lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// This worker has it from now on.
+    /// This worker acquires the lease.
     Take,
-    /// The worker that has it is alive.
+    /// The owner's heartbeat.
     Renew,
-    /// So far is done.
+    /// Records are processed up to this checkpoint.
     Checkpoint(Checkpoint),
-    /// All is done, and these follow. Nobody needs the lease any more.
+    /// The shard is fully processed and has these children. The lease is released.
     End(Vec<String>),
-    /// The worker that has it wants it no more.
+    /// The owner releases the lease.
     Release,
 }
 
 impl Change {
-    /// The lease as it is after the change by a worker.
+    /// Returns the lease after `worker` has applied this change.
     pub(crate) fn apply(&self, lease: &Lease, worker: &str) -> Lease {
         let mut next = lease.clone();
         next.counter = next.counter.saturating_add(1);

@@ -1,4 +1,4 @@
-//! Which leases there should be: one for each shard that the application has to read, none for those that are read and gone. Pure.
+//! Decides which leases should exist: one for each shard to be read, none for processed and expired shards. No I/O.
 
 use std::collections::{HashMap, HashSet};
 
@@ -6,12 +6,12 @@ use super::lease::Lease;
 use crate::position::Checkpoint;
 use crate::shards::Shard;
 
-/// Shards that no lease, and no lease of an ancestor or a descendant, accounts for: where an application begins. Whether they are
-/// read depends on the initial position.
+/// Shards for which neither they, an ancestor nor a descendant has a lease. The initial position decides whether they
+/// are read.
 pub(crate) fn unaccounted<'a>(shards: &'a [Shard], leases: &[Lease]) -> Vec<&'a Shard> {
     let leased: HashSet<&str> = leases.iter().map(|lease| lease.key.as_str()).collect();
     let by_id: HashMap<&str, &Shard> = shards.iter().map(|shard| (&*shard.id, shard)).collect();
-    // Those that have a lease below them.
+    // Shards with a leased descendant.
     let mut above: HashSet<&str> = HashSet::new();
     let parents = |id: &str| by_id.get(id).map_or(&[][..], |shard| &shard.parents);
     let mut open: Vec<&str> = leased.iter().copied().collect();
@@ -40,8 +40,8 @@ pub(crate) fn unaccounted<'a>(shards: &'a [Shard], leases: &[Lease]) -> Vec<&'a 
         .collect()
 }
 
-/// The leases that are to be made, parents first. `begins` are the shards at the initial position, of those that are not accounted
-/// for; whatever follows on a shard with a lease is read from its beginning.
+/// The leases to create, parents first. `begins` holds the unaccounted shards at the initial position. A descendant of
+/// a leased shard is read from its start.
 pub(crate) fn missing(
     shards: &[Shard],
     leases: &[Lease],
@@ -71,7 +71,7 @@ pub(crate) fn missing(
     made
 }
 
-/// The leases that are of no use any more: of shards that are processed to their ends and have expired, whose children have leases.
+/// Leases that can be deleted: the shard is fully processed and expired, and its children have leases.
 pub(crate) fn obsolete<'a>(shards: &[Shard], leases: &'a [Lease]) -> Vec<&'a Lease> {
     let listed: HashSet<&str> = shards.iter().map(|shard| &*shard.id).collect();
     let leased: HashSet<&str> = leases.iter().map(|lease| lease.key.as_str()).collect();
@@ -85,14 +85,14 @@ pub(crate) fn obsolete<'a>(shards: &[Shard], leases: &'a [Lease]) -> Vec<&'a Lea
     .collect()
 }
 
-/// Shards in an order in which none comes before its parents.
+/// Sorts shards topologically, parents first.
 fn parents_first(shards: &[Shard]) -> Vec<&Shard> {
     let listed: HashSet<&str> = shards.iter().map(|shard| &*shard.id).collect();
     let mut done: HashSet<&str> = HashSet::new();
     let mut order = Vec::with_capacity(shards.len());
     let mut rest: Vec<&Shard> = shards.iter().collect();
     rest.sort_by(|a, b| a.id.cmp(&b.id));
-    // Children have the greater ids, so one pass does; a circle, which cannot be, ends it too.
+    // Children have greater IDs, so one pass suffices. The loop also terminates on an invalid cycle.
     while !rest.is_empty() {
         let before = order.len();
         rest.retain(|shard| {
@@ -138,12 +138,12 @@ mod tests {
     }
 
     #[test]
-    fn a_new_application_begins_where_it_is_told_to() {
+    fn new_application_starts_at_initial_position() {
         let mut shards = even(2);
         shards.push(child("shardId-9", &[&shards[0]]));
         let begins = ids(unaccounted(&shards, &[]));
         assert_eq!(begins.len(), 3);
-        // LATEST: the open ones.
+        // LATEST selects the open shards.
         let open = ids([&shards[1], &shards[2]]);
         let made = missing(&shards, &[], &open, &Checkpoint::Latest);
         assert!(
@@ -151,14 +151,14 @@ mod tests {
                 .all(|lease| lease.checkpoint == Checkpoint::Latest)
         );
         assert_eq!(keys(&made), [&*shards[1].id, "shardId-9"]);
-        // TRIM_HORIZON: the oldest ones, and what follows on them.
+        // TRIM_HORIZON selects the oldest shards and their descendants.
         let oldest = ids([&shards[0], &shards[1]]);
         let made = missing(&shards, &[], &oldest, &Checkpoint::TrimHorizon);
         assert_eq!(made.len(), 3);
     }
 
     #[test]
-    fn what_follows_on_a_lease_is_read_from_its_beginning() {
+    fn children_of_leased_shard_are_read_from_start() {
         let mut shards = even(2);
         let leases: Vec<Lease> = shards
             .iter()
@@ -178,18 +178,18 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_that_a_crash_left_is_filled_and_what_lies_before_the_start_is_not() {
+    fn lease_missing_after_crash_is_created_unless_before_initial_position() {
         let mut shards = even(3);
         let merged = child("shardId-9", &[&shards[1], &shards[2]]);
         shards.push(merged);
-        // The application began at the merged shard and died before it made the lease of the first one.
+        // The application started at the merged shard and crashed before it created the first shard's lease.
         let leases = [Lease::new(&shards[3], Checkpoint::Latest)];
         let hole = unaccounted(&shards, &leases);
         assert_eq!(ids(hole), ids([&shards[0]]));
     }
 
     #[test]
-    fn a_lease_goes_when_its_shard_is_gone_and_its_children_have_theirs() {
+    fn lease_is_obsolete_when_shard_expired_and_children_are_leased() {
         let shards = even(1);
         let parent = child("shardId-old", &[]);
         let mut old = Lease::new(&parent, Checkpoint::ShardEnd);

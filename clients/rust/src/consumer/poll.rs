@@ -12,7 +12,7 @@ use crate::error::{CallError, within};
 use crate::limits::CALL_TIMEOUT;
 use crate::shards;
 
-/// Where polling is.
+/// The polling state of a shard.
 #[derive(Debug)]
 pub(crate) struct Poll {
     client: Client,
@@ -48,7 +48,7 @@ impl Poll {
         }
     }
 
-    /// What the next call gives; waits for its turn, and for a service that is not there.
+    /// Returns the next batch. Waits for the polling interval, and retries while the service is unavailable.
     pub(crate) async fn next(&mut self) -> Batch {
         loop {
             tokio::time::sleep_until(self.not_before).await;
@@ -122,14 +122,14 @@ impl Poll {
         let iterator = answer.shard_iterator;
         let iterator = iterator.ok_or_else(|| CallError::malformed(ACTION, "iterator"))?;
         if self.from == From::Latest {
-            // If this iterator expires before there was a record, the next one must not be later.
+            // If this iterator expires before it returns a record, its replacement must not start later.
             self.from = From::AtTimestamp(now);
         }
         self.iterator = Some(iterator.clone());
         Ok(iterator)
     }
 
-    /// The shard is not there: it has expired with all its records, unless the stream itself is gone.
+    /// Handles a missing shard: it has expired with all its records, unless the stream itself was deleted.
     async fn gone(&self, error: CallError) -> Result<Batch, CallError> {
         let listed = shards::list(&self.client, &self.stream, None).await?;
         if listed.iter().any(|shard| *shard.id == *self.shard) {
@@ -143,7 +143,7 @@ impl Poll {
     }
 }
 
-/// The shards that followed on one.
+/// The children of `parent`.
 pub(crate) fn followers(shards: Vec<shards::Shard>, parent: &str) -> Vec<shards::Shard> {
     let follows = |shard: &shards::Shard| shard.parents.iter().any(|id| id == parent);
     shards.into_iter().filter(follows).collect()

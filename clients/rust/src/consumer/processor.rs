@@ -1,4 +1,4 @@
-//! What an application gives: a processor for each shard.
+//! The traits that an application implements to process each shard.
 
 use std::error::Error;
 use std::future::Future;

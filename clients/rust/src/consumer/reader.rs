@@ -1,7 +1,7 @@
-//! Reads a shard, by polling or by enhanced fan-out, and takes aggregated records apart.
+//! Reads a shard by polling or enhanced fan-out, and deaggregates its records.
 //!
-//! A reader ends with the shard; whatever fails before that is tried again. Dropped in the middle of a call it loses nothing, as
-//! who reads begins anew from a checkpoint.
+//! A reader retries every failure until the shard ends. Dropping it during a request loses nothing, because the next
+//! reader resumes from a checkpoint.
 
 use std::time::SystemTime;
 
@@ -19,7 +19,7 @@ use crate::kpl::unpack;
 use crate::position::{Checkpoint, Position, SequenceNumber};
 use crate::shards::Shard;
 
-/// What came of a shard.
+/// A batch of records from a shard.
 #[derive(Debug)]
 pub(crate) struct Batch {
     pub(crate) records: Vec<Told>,
@@ -28,25 +28,25 @@ pub(crate) struct Batch {
     pub(crate) end: Option<Vec<Shard>>,
 }
 
-/// Where in a shard reading goes on.
+/// The position from which a shard is read.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum From {
     TrimHorizon,
     Latest,
     AtTimestamp(SystemTime),
-    /// This record is read again: its end may not be done.
+    /// Re-read this record, because its last user records may be unprocessed.
     At(SequenceNumber),
     After(String),
 }
 
 impl From {
-    /// Behind a checkpoint; `at` is the time that the application begins at, if it is set to one.
+    /// The position after a checkpoint. `at` is the application's initial timestamp, if any.
     pub(crate) fn checkpoint(checkpoint: &Checkpoint, at: Option<SystemTime>) -> Self {
         match (checkpoint, at) {
             (Checkpoint::At(position), _) => Self::At(position.sequence_number.clone()),
             (Checkpoint::Latest, _) => Self::Latest,
             (Checkpoint::AtTimestamp, Some(at)) => Self::AtTimestamp(at),
-            // Without a time the oldest record skips none.
+            // Without a timestamp, start at the oldest record so that none is skipped.
             _ => Self::TrimHorizon,
         }
     }
@@ -76,7 +76,7 @@ impl From {
         }
     }
 
-    /// As SubscribeToShard wants it; `None` is not reached, as the kind is always given.
+    /// Converts to SubscribeToShard's format. Never `None`, because the type is always set.
     pub(crate) fn starting_position(&self) -> Option<StartingPosition> {
         let position = StartingPosition::builder()
             .r#type(self.kind())
@@ -86,7 +86,7 @@ impl From {
     }
 }
 
-/// One of the two ways.
+/// A polling or fan-out reader.
 #[derive(Debug)]
 pub(crate) enum Reader {
     Poll(Box<Poll>),
@@ -94,7 +94,7 @@ pub(crate) enum Reader {
 }
 
 impl Reader {
-    /// What comes next; empty now and then.
+    /// Returns the next batch, which may be empty.
     pub(crate) async fn next(&mut self) -> Batch {
         match self {
             Self::Poll(reader) => reader.next().await,
@@ -103,7 +103,7 @@ impl Reader {
     }
 }
 
-/// The way that is read by, and what it needs.
+/// The read mode and its parameters.
 #[derive(Debug, Clone)]
 pub(crate) enum Way {
     Poll {
@@ -115,7 +115,7 @@ pub(crate) enum Way {
     },
 }
 
-/// Begins to read a shard.
+/// Creates a reader for a shard.
 pub(crate) fn open(client: &Client, way: &Way, stream: &str, shard: &str, from: From) -> Reader {
     match way {
         Way::Poll { pause, records_max } => {
@@ -129,7 +129,7 @@ pub(crate) fn open(client: &Client, way: &Way, stream: &str, shard: &str, from: 
     }
 }
 
-/// Children as a service tells them; `None` if it leaves something out.
+/// Converts the child shards of a response. Returns `None` if a field is missing.
 pub(crate) fn children(told: &[ChildShard]) -> Option<Vec<Shard>> {
     let read = |child: &ChildShard| {
         let range = child.hash_key_range()?;
@@ -143,7 +143,7 @@ pub(crate) fn children(told: &[ChildShard]) -> Option<Vec<Shard>> {
     told.iter().map(read).collect()
 }
 
-/// The user records of what came, without those that the checkpoint covers or that belong to another shard.
+/// Extracts the user records, except those that the checkpoint covers or that belong to another shard.
 pub(crate) fn user_records(
     told: Vec<Told>,
     shard: &str,
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_in_the_middle_of_an_aggregated_record_leaves_its_rest() {
+    fn checkpoint_inside_aggregated_record_skips_only_covered_records() {
         let mut packer = Packer::new();
         for n in 0..4 {
             packer.push("k", Bytes::from(vec![n]));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_goes_on_at_the_record_of_the_checkpoint() {
+    fn reading_resumes_at_checkpointed_record() {
         let at = Checkpoint::parse("17", 3).unwrap();
         let from = From::checkpoint(&at, None);
         assert_eq!(from.kind(), ShardIteratorType::AtSequenceNumber);

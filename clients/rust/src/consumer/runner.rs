@@ -1,4 +1,4 @@
-//! Reads one shard for as long as its lease is held: reader, processor and checkpoints of it, one after the other.
+//! Reads, processes and checkpoints one shard sequentially while its lease is held.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -21,14 +21,14 @@ use crate::limits::ASKS_MAX;
 use crate::position::Checkpoint;
 use crate::shards::Shard;
 
-/// What every shard of a worker is read with.
+/// State shared by all shards of a worker.
 #[derive(Debug)]
 pub(crate) struct Shared<F> {
     pub(crate) client: Client,
     pub(crate) table: Table,
     pub(crate) stream: String,
     pub(crate) way: Way,
-    /// The time that the application begins at, if it is set to one.
+    /// The application's initial timestamp, if any.
     pub(crate) begins_at: Option<SystemTime>,
     pub(crate) lease_duration: Duration,
     pub(crate) factory: F,
@@ -37,22 +37,22 @@ pub(crate) struct Shared<F> {
 /// How reading a shard ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// All of it is processed.
+    /// The shard is fully processed.
     Ended,
-    /// Another worker has it.
+    /// Another worker holds the lease.
     Lost,
-    /// The worker ends; the lease is handed back.
+    /// The worker is shutting down and releases the lease.
     Stopped,
 }
 
-/// Why a processor is done.
+/// Why a processor stopped.
 enum Stop {
     Outcome(Outcome),
-    /// A new one begins behind the checkpoint.
+    /// A new processor resumes after the checkpoint.
     Failed(ProcessorError),
 }
 
-/// From a lease that was asked for at `since` until it is lost, ended or handed back.
+/// Processes a shard until its lease, requested at `since`, is lost, finished or released.
 pub(crate) async fn run<F: ProcessorFactory>(
     shared: Arc<Shared<F>>,
     lease: Lease,
@@ -103,7 +103,7 @@ impl<F: ProcessorFactory> Reading<F> {
                 Stop::Failed(error) => error,
             };
             if !*self.held.borrow() {
-                // Most likely that is what it failed for.
+                // The lost lease is the likely cause of the failure.
                 processor.lease_lost().await;
                 return Outcome::Lost;
             }
@@ -121,7 +121,7 @@ impl<F: ProcessorFactory> Reading<F> {
         }
     }
 
-    /// One processor's life.
+    /// Runs one processor until it stops.
     async fn with<P: Processor>(&mut self, processor: &mut P) -> Stop {
         self.checkpointer.begin();
         let checkpoint = self.checkpointer.written().clone();
@@ -166,8 +166,8 @@ impl<F: ProcessorFactory> Reading<F> {
         }
     }
 
-    /// The shard is read to its end. Its children get their leases before it gets its last checkpoint, so that nobody finds an end
-    /// that nothing follows.
+    /// Finishes a shard. The children's leases are created before the final checkpoint, so that no worker sees a
+    /// finished shard without successors.
     async fn end<P: Processor>(&mut self, processor: &mut P, children: Vec<Shard>) -> Stop {
         let mut backoff = Backoff::default();
         while let Err(error) = self.make_leases(&children).await {
@@ -207,7 +207,7 @@ impl<F: ProcessorFactory> Reading<F> {
         Stop::Outcome(self.without(stop).await)
     }
 
-    /// Hands the lease back, if it is there to be handed back.
+    /// Releases the lease if it is still held.
     async fn without(&mut self, stop: Outcome) -> Outcome {
         if stop == Outcome::Stopped && self.checkpointer.write(Change::Release).await.is_err() {
             return Outcome::Lost;
@@ -216,14 +216,14 @@ impl<F: ProcessorFactory> Reading<F> {
     }
 }
 
-/// Returns when the lease is lost or the worker is to end.
+/// Returns when the lease is lost or the worker shuts down.
 async fn stopped(
     held: &mut watch::Receiver<bool>,
     stopping: &mut watch::Receiver<bool>,
 ) -> Outcome {
     tokio::select! {
         biased;
-        // Whose sender is gone is over too.
+        // A dropped sender also ends the wait.
         _ = held.wait_for(|held| !held) => Outcome::Lost,
         _ = stopping.wait_for(|stopping| *stopping) => Outcome::Stopped,
     }

@@ -1,4 +1,4 @@
-//! The lease table: every call to it. Whatever is written is written on the condition that nobody wrote since it was read.
+//! All requests to the lease table. Every write is conditional on the lease being unchanged since it was read.
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
@@ -26,9 +26,9 @@ pub(crate) struct Table {
 /// Why a lease was not written.
 #[derive(Debug)]
 pub(crate) enum WriteError {
-    /// Somebody wrote it since. What it is now, if it is there.
+    /// Another writer changed the lease. Holds the current lease, if it exists.
     Lost(Option<Box<Lease>>),
-    /// It is not known whether it was written.
+    /// The write may or may not have been applied.
     Failed(CallError),
 }
 
@@ -41,7 +41,7 @@ impl Table {
         }
     }
 
-    /// Makes the table if it is not there, and waits until it can be used.
+    /// Creates the table if it does not exist, and waits until it is active.
     pub(crate) async fn ensure(&self) -> Result<(), CallError> {
         let deadline = Instant::now() + ACTIVE_TIMEOUT;
         let mut backoff = Backoff::default();
@@ -84,7 +84,7 @@ impl Table {
             .attribute_definitions(attribute.build().map_err(incomplete)?)
             .billing_mode(BillingMode::PayPerRequest);
         match within(ACTION, CALL_TIMEOUT, call.send()).await {
-            // Another worker was first.
+            // Another worker created it first.
             Err(error) if !error.is("ResourceInUseException") => Err(error),
             _ => Ok(()),
         }
@@ -115,7 +115,7 @@ impl Table {
         ))
     }
 
-    /// Makes a lease; one that is there already stays as it is.
+    /// Creates a lease, unless it already exists.
     pub(crate) async fn create(&self, lease: &Lease) -> Result<(), CallError> {
         let call = self
             .client
@@ -129,7 +129,7 @@ impl Table {
         }
     }
 
-    /// Takes a lease out of the table, unless somebody wrote it since.
+    /// Deletes a lease, unless it has changed since it was read.
     pub(crate) async fn delete(&self, lease: &Lease) -> Result<(), CallError> {
         let call = self
             .client
@@ -144,7 +144,8 @@ impl Table {
         }
     }
 
-    /// Changes a lease that is as it was seen: [`Change::Take`] whoever has it, every other change only if this worker has it.
+    /// Updates a lease that is unchanged since it was read. Every change except [`Change::Take`] also requires that
+    /// this worker owns it.
     pub(crate) async fn write(
         &self,
         seen: &Lease,
@@ -187,7 +188,7 @@ impl Table {
     }
 }
 
-/// The words of an UpdateItem.
+/// The expressions of an UpdateItem request.
 #[derive(Debug)]
 struct Update {
     expression: String,
@@ -238,7 +239,7 @@ impl Update {
         let condition = match (change, &seen.owner) {
             (Change::Take, None) => "leaseCounter = :seen AND attribute_not_exists(leaseOwner)",
             (_, owner) => {
-                // Of a lease that is taken the one who had it, else this worker.
+                // The expected owner: the previous one for a takeover, otherwise this worker.
                 let holder = match (change, owner) {
                     (Change::Take, Some(owner)) => owner,
                     _ => worker,
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn every_change_is_on_what_was_seen_and_raises_the_counter() {
+    fn every_update_is_conditional_and_increments_counter() {
         let changes = [
             Change::Take,
             Change::Renew,
@@ -297,7 +298,7 @@ mod tests {
                 "me"
             };
             assert_eq!(update.values[":holder"], text(holder), "{change:?}");
-            // A value that no expression names is refused by the service.
+            // DynamoDB rejects a value that no expression uses.
             for name in update.values.keys() {
                 let words = format!("{} {}", update.expression, update.condition);
                 assert!(words.contains(name.as_str()), "{name} in {words}");
@@ -306,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_of_nobody_is_taken_from_nobody() {
+    fn taking_unowned_lease_requires_no_owner() {
         let update = update(&lease(None), &Change::Take);
         assert_eq!(
             update.condition,
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_shard_names_its_children_and_frees_the_lease() {
+    fn shard_end_records_children_and_releases_lease() {
         let end = update(
             &lease(Some("me")),
             &Change::End(vec!["a".to_owned(), "b".to_owned()]),

@@ -1,4 +1,4 @@
-//! The worker's task: looks at the leases, sees to it that there are the right ones, takes its share, starts and ends readers.
+//! The worker's task: scans and synchronizes the leases, takes its share, and starts and stops readers.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -32,14 +32,14 @@ pub(crate) struct Worker<F> {
     settings: ConsumerSettings,
     stopping: watch::Receiver<bool>,
     observed: Observed,
-    /// Shards that are read here.
+    /// The shards that this worker is reading.
     busy: HashSet<String>,
     readers: JoinSet<Outcome>,
     shard_of: HashMap<Id, String>,
     synced: Option<Instant>,
 }
 
-/// Makes what a worker needs, and works until it is told to end.
+/// Sets up the worker's resources and runs until shutdown.
 pub(crate) async fn work<F: ProcessorFactory>(
     client: Client,
     table: Table,
@@ -80,7 +80,7 @@ pub(crate) async fn work<F: ProcessorFactory>(
     worker.end().await
 }
 
-/// The table, and for fan-out the consumer. What may pass is tried again.
+/// Creates the table and, for fan-out, the stream consumer. Retries retryable errors.
 async fn set_up(
     client: &Client,
     table: &Table,
@@ -113,9 +113,10 @@ async fn set_up(
 }
 
 impl<F: ProcessorFactory> Worker<F> {
-    /// Until the worker is to end. What is being taken then is taken and handed back, not left behind.
+    /// Scans periodically until shutdown. A lease that is being acquired at that moment is acquired and then released,
+    /// not abandoned.
     async fn look_again_and_again(&mut self, stopping: &mut watch::Receiver<bool>) {
-        // So an expired lease is seen after its duration and a third of it.
+        // An expired lease is therefore detected within 4/3 of its duration.
         let mut beat = tokio::time::interval(self.settings.lease_duration / 3);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -123,7 +124,7 @@ impl<F: ProcessorFactory> Worker<F> {
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 _ = beat.tick() => {}
                 Some(ended) = self.readers.join_next_with_id(), if !self.readers.is_empty() => {
-                    // The children of a shard that ended need not wait for the next beat.
+                    // After a shard ends, scan for its children without waiting for the next tick.
                     if !self.reap(ended) {
                         continue;
                     }
@@ -146,12 +147,12 @@ impl<F: ProcessorFactory> Worker<F> {
         }
     }
 
-    /// Notes that a reader ended; true if its shard did.
+    /// Handles a finished reader. Returns true if its shard ended.
     fn reap(&mut self, ended: Result<(Id, Outcome), tokio::task::JoinError>) -> bool {
         let (id, outcome) = match ended {
             Ok((id, outcome)) => (id, Some(outcome)),
             Err(error) => {
-                // Its keeper ended with it. The lease is still this worker's, and is taken again at the next look.
+                // Its renewal task ended too. This worker still owns the lease, and retakes it in the next scan.
                 warn!(%error, "a processor panicked");
                 (error.id(), None)
             }
@@ -162,7 +163,7 @@ impl<F: ProcessorFactory> Worker<F> {
         outcome == Some(Outcome::Ended)
     }
 
-    /// The leases that are to be taken.
+    /// Scans the table and returns the leases to take.
     async fn look(&mut self) -> Result<Vec<Lease>, CallError> {
         let mut leases = self.shared.table.scan().await?;
         let due = self
@@ -214,7 +215,7 @@ impl<F: ProcessorFactory> Worker<F> {
         }
     }
 
-    /// Makes the leases that are missing and deletes those that are of no use.
+    /// Creates missing leases and deletes obsolete ones.
     async fn sync(&self, leases: &[Lease]) -> Result<(), CallError> {
         let (client, stream) = (&self.shared.client, &self.shared.stream);
         let listed = shards::list(client, stream, None).await?;
@@ -238,7 +239,7 @@ impl<F: ProcessorFactory> Worker<F> {
         Ok(())
     }
 
-    /// Every reader was told by the same word as this worker; what does not end in time is ended.
+    /// Waits for the readers, which received the same shutdown signal, and aborts those that exceed the timeout.
     async fn end(mut self) -> Result<(), ConsumerError> {
         let all = async { while self.readers.join_next().await.is_some() {} };
         if tokio::time::timeout(self.settings.shutdown_timeout, all)
@@ -265,7 +266,7 @@ impl StartAt {
         }
     }
 
-    /// The shards that have a record at the position, or would.
+    /// The ListShards filter for the shards at this position.
     fn filter(self) -> Result<ShardFilter, CallError> {
         let filter = match self {
             Self::TrimHorizon => ShardFilter::builder().r#type(ShardFilterType::AtTrimHorizon),

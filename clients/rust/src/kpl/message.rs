@@ -11,22 +11,22 @@ use prost::{DecodeError, Message};
 /// `message AggregatedRecord`.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct AggregatedRecord {
-    /// 1: the partition keys, each once.
+    /// Field 1: the distinct partition keys.
     pub(super) partition_key_table: Vec<String>,
-    /// 2: the explicit hash keys, decimal.
+    /// Field 2: the explicit hash keys, in decimal.
     pub(super) explicit_hash_key_table: Vec<String>,
-    /// 3: in their order.
+    /// Field 3: the user records, in order.
     pub(super) records: Vec<Record>,
 }
 
 /// `message Record`.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Record {
-    /// 1: into the first table.
+    /// Field 1: an index into `partition_key_table`.
     pub(super) partition_key_index: u64,
-    /// 2: into the second table.
+    /// Field 2: an index into `explicit_hash_key_table`.
     pub(super) explicit_hash_key_index: Option<u64>,
-    /// 3: what the user put. Field 4, the tags, is skipped: neither of Amazon's libraries has them.
+    /// Field 3: the payload. Field 4, the tags, is skipped: neither KPL nor KCL uses it.
     pub(super) data: Bytes,
 }
 
@@ -65,7 +65,7 @@ impl Message for AggregatedRecord {
 
 impl Message for Record {
     fn encode_raw(&self, buf: &mut impl BufMut) {
-        // Of proto2, required: index 0 and empty data are written too.
+        // These fields are required in proto2, so index 0 and empty data are written too.
         uint64::encode(1, &self.partition_key_index, buf);
         if let Some(index) = &self.explicit_hash_key_index {
             uint64::encode(2, index, buf);
@@ -103,7 +103,7 @@ impl Message for Record {
     }
 }
 
-/// Bytes of a field that is a tag below 16, a length, and so many bytes.
+/// The encoded size of a length-delimited field with a tag below 16 and a payload of `bytes` bytes.
 pub(super) fn delimited_len(bytes: usize) -> usize {
     1 + encoded_len_varint(bytes as u64) + bytes
 }

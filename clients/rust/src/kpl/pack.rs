@@ -1,4 +1,4 @@
-//! Makes aggregated records. What it makes of several user records is byte for byte what the KPL makes of them.
+//! Builds aggregated records. For several user records, the output is byte-identical to the KPL's.
 
 use std::collections::HashMap;
 
@@ -14,9 +14,9 @@ use super::{DIGEST_BYTES, MAGIC};
 #[derive(Debug, Default)]
 pub struct Packer {
     message: AggregatedRecord,
-    /// Places in the table of keys.
+    /// The index of each key in the key table.
     places: HashMap<String, u64>,
-    /// Of the message as it is.
+    /// The current encoded size of the message.
     message_bytes: usize,
 }
 
@@ -73,7 +73,7 @@ impl Packer {
         packed
     }
 
-    /// A key's place in the table, and the bytes that the table grows by for it.
+    /// Returns a key's index in the table, and the bytes that adding the key would take.
     fn place(&self, partition_key: &str) -> (u64, usize) {
         match self.places.get(partition_key) {
             Some(place) => (*place, 0),
@@ -98,7 +98,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_bytes_are_those_of_the_published_form() {
+    fn encoding_matches_published_format() {
         let mut packer = Packer::new();
         packer.push("k", Bytes::from_static(b"one"));
         packer.push("other", Bytes::new());
@@ -122,7 +122,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn what_is_packed_comes_out_again_and_is_as_long_as_was_said(
+        fn packed_records_round_trip_with_predicted_size(
             records in prop::collection::vec(("[a-cé]{1,3}", prop::collection::vec(any::<u8>(), 0..300)), 1..200)
         ) {
             let mut packer = Packer::new();

@@ -1,4 +1,4 @@
-//! Takes aggregated records apart.
+//! Extracts user records from aggregated records.
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_another_shard_are_left_out_and_the_others_keep_their_numbers() {
+    fn records_of_other_shards_are_skipped_without_renumbering() {
         let mut packer = Packer::new();
         for key in ["a", "b", "c", "d"] {
             packer.push(key, Bytes::from_static(b"x"));
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn an_explicit_hash_key_decides_before_the_partition_key() {
+    fn explicit_hash_key_overrides_partition_key() {
         let data = packed(&AggregatedRecord {
             partition_key_table: vec!["k".into()],
             explicit_hash_key_table: vec!["7".into()],
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_that_points_nowhere_makes_it_no_aggregated_record() {
+    fn out_of_range_key_index_is_not_treated_as_aggregated() {
         let data = packed(&AggregatedRecord {
             records: vec![Record {
                 partition_key_index: 3,
@@ -144,14 +144,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_survived(bytes: Vec<u8>, seal: bool) {
+        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, seal: bool) {
             let digest: [u8; 16] = Md5::digest(&bytes).into();
             let data = if seal { [&MAGIC[..], &bytes, &digest].concat() } else { bytes };
             let _ = unpack(&data.into(), HashRange::WHOLE);
         }
 
         #[test]
-        fn one_flipped_bit_is_seen(bit in 0_usize..8, at: prop::sample::Index) {
+        fn flipped_bit_is_detected(bit in 0_usize..8, at: prop::sample::Index) {
             let mut packer = Packer::new();
             packer.push("k", Bytes::from_static(b"data"));
             packer.push("l", Bytes::from_static(b"more"));

@@ -1,4 +1,4 @@
-//! One call of PutRecords, and what it says of each record.
+//! Sends one PutRecords request and decodes the result of each record.
 
 use std::sync::Arc;
 
@@ -14,19 +14,19 @@ use crate::limits::CALL_TIMEOUT;
 
 const ACTION: &str = "PutRecords";
 
-/// What became of one record.
+/// The result of one record.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It is in the stream.
+    /// The record was stored.
     Put {
         shard_id: Arc<str>,
         sequence_number: Arc<str>,
     },
-    /// It is not, this time.
+    /// The record was not stored by this request.
     Failed(String),
 }
 
-/// Puts the records. Gives a fate for each, in their order. The data of the parcels is used up.
+/// Puts the records and returns their results in order. Takes the data out of the parcels.
 pub(super) async fn put<T>(
     client: &Client,
     stream: &str,
@@ -47,7 +47,7 @@ pub(super) async fn put<T>(
         })?;
         request = request.records(entry);
     }
-    // The lanes try again what failed, and keep the order by it; a second try below them would not know of that.
+    // The producer retries failed records itself to preserve their order, so SDK retries are disabled.
     let once = Config::builder().retry_config(RetryConfig::disabled());
     let call = request.customize().config_override(once).send();
     let answer = within(ACTION, CALL_TIMEOUT, call).await?;

@@ -1,9 +1,9 @@
-//! What waits to be put, a lane for each shard. Pure: time is given, nothing is sent.
+//! Buffered records, in one queue (`Lane`) per shard. No I/O: the caller supplies the time.
 //!
-//! Invariants
-//! - A lane is in one call at most, and a call holds a key in one record at most: so the records of a key keep their order however
-//!   the entries of a call end.
-//! - The user records of a lane are in the order of their numbers, those that are put again too.
+//! Invariants:
+//! - A queue is in at most one request, and a request has each key in at most one record. The records of a key
+//!   therefore stay in order whichever entries fail.
+//! - The user records of a queue, including retried ones, are ordered by number.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -17,19 +17,19 @@ use crate::kpl::Packer;
 use crate::limits::{CALL_BYTES_MAX, CALL_RECORDS_MAX, LOOKED_THROUGH_MAX};
 use crate::shards::ShardMap;
 
-/// How lanes are emptied.
+/// The batching settings.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rules {
-    /// Bytes of an aggregated record at most; `None`: nothing is aggregated.
+    /// Maximum size of an aggregated record. `None` disables aggregation.
     pub(super) aggregate_bytes: Option<usize>,
-    /// How long a user record waits for company.
+    /// How long a user record waits to be batched with others.
     pub(super) linger: Duration,
 }
 
-/// A user record, and whatever tells who put it what became of it.
+/// A user record, and the handle that reports its result to the caller.
 #[derive(Debug)]
 pub(super) struct Entry<T> {
-    /// In the order of the puts.
+    /// Increases with each put.
     pub(super) number: u64,
     pub(super) key: String,
     pub(super) hash_key: HashKey,
@@ -44,17 +44,17 @@ impl<T> Entry<T> {
     }
 }
 
-/// One record of a call.
+/// One record of a request.
 #[derive(Debug)]
 pub(super) struct Parcel<T> {
-    /// The lane's place in the map that it was gathered by.
+    /// The queue's index in the shard map that was current when the record was gathered.
     pub(super) lane: usize,
-    /// The lane's shard.
+    /// The queue's shard.
     pub(super) shard: Arc<str>,
     pub(super) partition_key: String,
     pub(super) explicit_hash_key: Option<HashKey>,
     pub(super) data: Vec<u8>,
-    /// In their order; more than one if the record is aggregated.
+    /// The user records in order; more than one if the record is aggregated.
     pub(super) entries: Vec<Entry<T>>,
 }
 
@@ -63,7 +63,7 @@ struct Lane<T> {
     waiting: VecDeque<Entry<T>>,
     waiting_bytes: usize,
     flies: bool,
-    /// Not before then, after a failure.
+    /// After a failure, the earliest time for the next request.
     paused_until: Option<Instant>,
 }
 
@@ -78,13 +78,13 @@ impl<T> Default for Lane<T> {
     }
 }
 
-/// All lanes.
+/// The queues of all shards.
 #[derive(Debug)]
 pub(super) struct Lanes<T> {
     rules: Rules,
     map: ShardMap,
     lanes: Vec<Lane<T>>,
-    /// Where the next call begins to gather, so that no lane is last for good.
+    /// The queue at which the next request starts gathering, so that no queue starves.
     turn: usize,
 }
 
@@ -99,12 +99,13 @@ impl<T> Lanes<T> {
         }
     }
 
-    /// The shards by which lanes are made.
+    /// The shard map that defines the queues.
     pub(super) fn map(&self) -> &ShardMap {
         &self.map
     }
 
-    /// Other shards: every waiting user record goes to its new lane, in order. Nothing may fly.
+    /// Replaces the shard map and moves every buffered user record to its new queue, in order. No request may be in
+    /// flight.
     pub(super) fn replace_map(&mut self, map: ShardMap) {
         assert!(
             self.lanes.iter().all(|lane| !lane.flies),
@@ -116,7 +117,7 @@ impl<T> Lanes<T> {
         self.put_back(waiting.collect());
     }
 
-    /// A new user record, behind the others.
+    /// Appends a user record.
     pub(super) fn add(&mut self, entry: Entry<T>) {
         let place = self.map.place_of(entry.hash_key);
         let lane = &mut self.lanes[place];
@@ -124,7 +125,7 @@ impl<T> Lanes<T> {
         lane.waiting.push_back(entry);
     }
 
-    /// User records that are to be put again: each at its place by its number.
+    /// Requeues user records for a retry, ordered by number.
     pub(super) fn put_back(&mut self, entries: Vec<Entry<T>>) {
         for entry in entries {
             self.add(entry);
@@ -137,7 +138,7 @@ impl<T> Lanes<T> {
         }
     }
 
-    /// A call over; the lane may be in another one, but not before this.
+    /// Marks the queue's request as complete. The queue is not sent again before `paused_until`.
     pub(super) fn land(&mut self, place: usize, paused_until: Option<Instant>) {
         if let Some(lane) = self.lanes.get_mut(place) {
             lane.flies = false;
@@ -145,7 +146,7 @@ impl<T> Lanes<T> {
         }
     }
 
-    /// The user records that have waited since before then, out of the lanes that don't fly.
+    /// Removes the user records that arrived before `before` from the queues that are not in flight.
     pub(super) fn expired(&mut self, before: Instant) -> Vec<Entry<T>> {
         let mut found = Vec::new();
         for lane in self.lanes.iter_mut().filter(|lane| !lane.flies) {
@@ -163,7 +164,7 @@ impl<T> Lanes<T> {
         found
     }
 
-    /// Every user record that waits.
+    /// Removes all buffered user records.
     pub(super) fn take_all(&mut self) -> Vec<Entry<T>> {
         let lanes = self.lanes.iter_mut();
         lanes
@@ -174,7 +175,7 @@ impl<T> Lanes<T> {
             .collect()
     }
 
-    /// When something is ready that is not ready now; `None` if only new user records or landed calls make it so.
+    /// When the next queue becomes ready. `None` if that takes a new user record or a completed request.
     pub(super) fn ready_at(&self) -> Option<Instant> {
         let lanes = self.lanes.iter().filter(|lane| !lane.flies);
         lanes.filter_map(|lane| self.lane_ready_at(lane)).min()
@@ -197,7 +198,8 @@ impl<T> Lanes<T> {
         )
     }
 
-    /// The next call: of lanes that are ready, or with `hurry` of all that are not paused. Their lanes fly from now on.
+    /// Builds the next request from the ready queues or, with `hurry`, from all unpaused ones, and marks them as in
+    /// flight.
     pub(super) fn gather(&mut self, now: Instant, hurry: bool) -> Vec<Parcel<T>> {
         let mut call = Vec::new();
         let mut room = CALL_BYTES_MAX;
@@ -217,7 +219,7 @@ impl<T> Lanes<T> {
             }
             self.lanes[place].flies = call.len() > before;
             if call.len() == before || call.len() >= CALL_RECORDS_MAX {
-                // The call is full: this lane is the first of the next one.
+                // The request is full, so the next one starts with this queue.
                 self.turn = place;
                 break;
             }
@@ -225,7 +227,7 @@ impl<T> Lanes<T> {
         call
     }
 
-    /// The first user records of a lane as one record.
+    /// Aggregates the first user records of a queue into one record.
     fn aggregate(&mut self, place: usize, bytes: usize, room: &mut usize) -> Option<Parcel<T>> {
         let shard = self.shard(place);
         let lane = &mut self.lanes[place];
@@ -233,7 +235,7 @@ impl<T> Lanes<T> {
         let mut packer = Packer::new();
         let mut entries = Vec::new();
         while let Some(entry) = lane.waiting.front() {
-            // The first one goes whatever its size, as long as the call takes it.
+            // The first user record may exceed the aggregate size if it fits into the request.
             let fits = if entries.is_empty() {
                 entry.bytes() <= *room
             } else {
@@ -250,13 +252,13 @@ impl<T> Lanes<T> {
         }
         let first = entries.first()?;
         let parcel = if entries.len() == 1 {
-            // As the KPL does: one is put as it is.
+            // Like the KPL, send a single user record without aggregation.
             plain(place, shard, first)
         } else {
             Parcel {
                 lane: place,
                 shard,
-                // The shard is found by the hash key; the KPL's key for that is this one.
+                // The hash key selects the shard. The KPL uses this placeholder as the partition key.
                 partition_key: "a".to_owned(),
                 explicit_hash_key: Some(first.hash_key),
                 data: packer.finish(),
@@ -267,7 +269,7 @@ impl<T> Lanes<T> {
         Some(Parcel { entries, ..parcel })
     }
 
-    /// The first user record of each key of a lane, each as it is.
+    /// Takes the first user record of each key in a queue, without aggregation.
     fn single(
         &mut self,
         place: usize,

@@ -1,4 +1,4 @@
-//! Tests of the lanes: order, bounds, and what a failed record does to those behind it.
+//! Tests of the per-shard queues: ordering, limits and retries.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -43,7 +43,7 @@ fn numbers(call: &[Parcel<()>]) -> Vec<u64> {
 }
 
 #[test]
-fn a_record_waits_for_company_and_goes_when_there_is_enough_of_it() {
+fn record_lingers_until_batch_is_full() {
     let now = Instant::now();
     let mut lanes = lanes(1, Some(100));
     lanes.add(entry(0, "k", 10, now));
@@ -56,7 +56,7 @@ fn a_record_waits_for_company_and_goes_when_there_is_enough_of_it() {
 }
 
 #[test]
-fn a_lane_is_in_one_call_at_a_time() {
+fn shard_is_in_at_most_one_request() {
     let now = Instant::now();
     let mut lanes = lanes(1, Some(1_000));
     lanes.add(entry(0, "k", 10, now));
@@ -73,7 +73,7 @@ fn a_lane_is_in_one_call_at_a_time() {
 }
 
 #[test]
-fn without_aggregation_a_call_has_a_key_once() {
+fn unaggregated_request_has_each_key_once() {
     let now = Instant::now();
     let mut lanes = lanes(1, None);
     for (number, key) in [(0, "a"), (1, "a"), (2, "b"), (3, "a"), (4, "c")] {
@@ -81,7 +81,7 @@ fn without_aggregation_a_call_has_a_key_once() {
     }
     let call = lanes.gather(now, true);
     assert_eq!(numbers(&call), [0, 2, 4]);
-    // The first of "a" failed, the others did not: it goes before the second of "a".
+    // Only the first record of "a" failed. It is retried before the second record of "a".
     let failed = call.into_iter().next().unwrap().entries;
     lanes.put_back(failed);
     lanes.land(0, Some(now + LINGER));
@@ -90,7 +90,7 @@ fn without_aggregation_a_call_has_a_key_once() {
 }
 
 #[test]
-fn one_alone_is_put_as_it_is_and_several_as_the_kpl_does() {
+fn single_record_is_sent_plain_and_several_are_aggregated() {
     let now = Instant::now();
     let mut lanes = lanes(1, Some(1_000));
     lanes.add(entry(0, "k", 3, now));
@@ -110,7 +110,7 @@ fn one_alone_is_put_as_it_is_and_several_as_the_kpl_does() {
 }
 
 #[test]
-fn after_a_split_each_record_goes_to_its_new_lane_in_order() {
+fn split_moves_records_to_new_shards_in_order() {
     let now = Instant::now();
     let mut lanes = lanes(1, Some(10_000));
     let keys = ["a", "b", "c", "d", "e", "f"];
@@ -140,7 +140,7 @@ fn after_a_split_each_record_goes_to_its_new_lane_in_order() {
 }
 
 #[test]
-fn what_waited_too_long_is_given_back() {
+fn expired_records_are_returned() {
     let now = Instant::now();
     let mut lanes = lanes(1, Some(1_000));
     lanes.add(entry(0, "k", 1, now));
@@ -168,9 +168,9 @@ proptest! {
     // Each case is a whole run.
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// Whatever fails, whenever it is tried again and however the shards change: each key's records arrive in order, once.
+    /// Under any failures, retries and resharding, each key's records arrive once and in order.
     #[test]
-    fn keys_keep_their_order(
+    fn records_of_each_key_stay_ordered(
         puts in puts(),
         aggregate in prop::option::of(100_usize..5_000),
         fails in prop::collection::vec(any::<bool>(), 64),
@@ -198,7 +198,7 @@ proptest! {
             prop_assert!(bytes <= CALL_BYTES_MAX);
             for (n, parcel) in call.into_iter().enumerate() {
                 let place = parcel.lane;
-                // Every call makes some way, or this would have no end.
+                // Every request makes progress, so that the test terminates.
                 if *fate.next().unwrap() && (n > 0 || round % 2 == 0) {
                     lanes.put_back(parcel.entries);
                 } else {

@@ -1,9 +1,9 @@
-//! The producer's task: takes messages, keeps the lanes, makes calls, hands out what they say.
+//! The producer's task: receives messages, buffers records, sends requests and reports results.
 //!
-//! Invariants
-//! - The only owner of the lanes; there is no lock.
-//! - While the shards are being listed anew nothing flies, so that a record that went to the wrong shard is put again before those
-//!   behind it.
+//! Invariants:
+//! - This task is the only owner of the queues, so there is no lock.
+//! - No request is in flight while the shards are being listed, so that a record that went to the wrong shard is resent
+//!   before later ones.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub(super) struct UserRecord {
     pub(super) room: OwnedSemaphorePermit,
 }
 
-/// What a producer says to its task.
+/// A message from a producer to its task.
 #[derive(Debug)]
 pub(super) enum Message {
     Put(UserRecord),
@@ -40,28 +40,28 @@ pub(super) enum Message {
     Close(oneshot::Sender<()>),
 }
 
-/// Who put a user record, and the room that it takes until its receipt is there.
+/// A user record's result channel, and the buffer capacity that it holds until it completes.
 struct Owner {
     told: oneshot::Sender<Result<Placed, PutError>>,
-    /// What failed last.
+    /// The last error.
     last: Option<Arc<str>>,
     _room: OwnedSemaphorePermit,
 }
 
-/// Waits until all records before a number are done.
+/// Waits until all records below a number have completed.
 struct Waiter {
     before: u64,
     left: u64,
     told: oneshot::Sender<()>,
 }
 
-/// What a task of the pump ended with.
+/// The result of a background request.
 enum Done {
     Put(Vec<Parcel<Owner>>, Result<Vec<Fate>, CallError>),
     Listed(Result<Vec<Shard>, CallError>),
 }
 
-/// An aggregated record that is in another shard than it was meant for.
+/// An aggregated record that was stored in another shard than intended.
 struct Astray {
     shard_id: Arc<str>,
     sequence_number: Arc<str>,
@@ -73,18 +73,18 @@ pub(super) struct Pump {
     client: Client,
     settings: ProducerSettings,
     lanes: Lanes<Owner>,
-    /// The shards are not known, or not any more.
+    /// The shard map is missing or outdated.
     stale: bool,
     list_backoff: Backoff,
     list_not_before: Option<Instant>,
-    /// Why the shards are not known.
+    /// The error of the last ListShards request.
     list_error: Option<String>,
     lists: bool,
     astray: Vec<Astray>,
     tasks: JoinSet<Done>,
     put_backoff: Backoff,
     next_number: u64,
-    /// Taken and without a receipt.
+    /// The number of accepted records without a result.
     outstanding: u64,
     waiters: Vec<Waiter>,
     closes: bool,
@@ -118,7 +118,7 @@ impl Pump {
         }
     }
 
-    /// Until every handle is gone, or one closes, and everything has its receipt.
+    /// Runs until the producer is closed or all handles are dropped, and every record has a result.
     pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
         let mut open = true;
         while open || self.outstanding > 0 {
@@ -128,7 +128,8 @@ impl Pump {
                 Some(done) = self.tasks.join_next() => match done {
                     Ok(Done::Put(parcels, answer)) => self.landed(parcels, answer),
                     Ok(Done::Listed(answer)) => self.listed(answer),
-                    // Its records told their owners that the producer is gone, by being dropped. Lanes may be left flying.
+                    // Dropping the task's records reported `Closed` to their callers. Their queues may still be marked
+                    // as in flight.
                     Err(error) => {
                         warn!(%error, "a producer task failed; stopping the producer");
                         return;
@@ -157,7 +158,7 @@ impl Pump {
                 late.extend(gone.into_iter().flat_map(|astray| astray.entries));
                 self.give_up(late);
             }
-            // All handles are gone: nobody waits for company that cannot come.
+            // All handles were dropped, so lingering for more records is pointless.
             self.closes |= !open;
         }
     }
@@ -190,7 +191,7 @@ impl Pump {
 
     fn wait(&mut self, told: oneshot::Sender<()>) {
         if self.outstanding == 0 {
-            // Nobody may wait any more, which is no harm.
+            // The caller may have stopped waiting.
             let _ = told.send(());
             return;
         }
@@ -201,7 +202,7 @@ impl Pump {
         });
     }
 
-    /// When to look again though nothing comes.
+    /// When to wake up if no message arrives.
     fn wake(&self) -> Option<Instant> {
         if self.stale {
             return if self.lists {
@@ -272,7 +273,8 @@ impl Pump {
             if astray.entries.iter().all(home) {
                 self.placed(&astray.shard_id, &astray.sequence_number, astray.entries);
             } else {
-                // KCL drops the whole record, this library's consumer the part that does not belong there. All are put again.
+                // KCL drops the whole record, and this library's consumer only the misplaced user records. Resend all
+                // of them.
                 self.lanes.put_back(astray.entries);
             }
         }
@@ -336,7 +338,7 @@ impl Pump {
         }
     }
 
-    /// They wait again, and know why.
+    /// Requeues the entries and records the error.
     fn again(&mut self, mut entries: Vec<Entry<Owner>>, why: &str) {
         let why: Arc<str> = why.into();
         for entry in &mut entries {
@@ -370,7 +372,7 @@ impl Pump {
     }
 
     fn finish(&mut self, entry: Entry<Owner>, told: Result<Placed, PutError>) {
-        // Who dropped the receipt does not want to know.
+        // The caller may have dropped the receipt.
         let _ = entry.owner.told.send(told);
         self.outstanding -= 1;
         for waiter in &mut self.waiters {
@@ -383,7 +385,7 @@ impl Pump {
             if waiter.left > 0 {
                 self.waiters.push(waiter);
             } else {
-                // As above.
+                // The caller may have stopped waiting.
                 let _ = waiter.told.send(());
             }
         }

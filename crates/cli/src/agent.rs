@@ -1,5 +1,4 @@
-//! `levada agent`: follows files and sends what is written to them; `levada agent check` looks at its configuration
-//! only.
+//! `levada agent`: tails files and sends their records. `levada agent check` only validates the configuration.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -46,7 +45,7 @@ enum Command {
     },
 }
 
-/// Why the agent could not start, or has ended.
+/// Why the agent failed to start, or stopped.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
     #[error("the agent needs a configuration file; specify --config FILE")]
@@ -71,7 +70,7 @@ pub(crate) async fn run(options: Options) -> Result<(), Error> {
         return Ok(std::io::stdout().write_all(said.as_bytes())?);
     }
     let config = load(options.file.ok_or(Error::NoConfig)?, options.aws)?;
-    // The log has the same variables as a node's.
+    // Logging uses the same variables as a node.
     let of_log = |name: &str| variable(name).filter(|_| name.starts_with("LEVADA_LOG"));
     levada_server::start_logs(&levada_server::Config::load(None, of_log)?.log)?;
     Ok(levada_agent::run(config).await?)

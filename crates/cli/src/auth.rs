@@ -1,4 +1,4 @@
-//! `levada auth`: whether callers must prove who they are, and root keys, on the machine of a node.
+//! `levada auth`: manages the authentication mode and root keys, on a node's machine.
 
 use clap::Subcommand;
 use levada_admin_model::auth::{Mode, RootKey};

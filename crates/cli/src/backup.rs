@@ -102,7 +102,7 @@ pub(crate) struct BackupOptions {
     at: crate::cluster::At,
 }
 
-/// Checks the address at which other nodes will reach this one. An empty one is as none.
+/// Validates the address at which other nodes will reach this one. An empty address means none.
 pub(crate) fn peers_address(text: &str) -> Result<String, String> {
     if text.is_empty() {
         return Ok(String::new());
@@ -116,7 +116,7 @@ impl From<BackupError> for Error {
     }
 }
 
-/// Makes a backup.
+/// Takes a backup.
 pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     if options.forget {
         let client = connect(&options.at.node).await?;
@@ -300,7 +300,7 @@ fn is_time(name: &str) -> bool {
     name.len() == 16 && name.bytes().enumerate().all(is_fit)
 }
 
-/// Deletes what is older than the last `keep` complete backups. Names that are no time are not touched.
+/// Deletes the backups that are older than the last `keep` complete ones. Names that are not timestamps are ignored.
 async fn delete_old(all: &Place, keep: u32) -> Result<(), Error> {
     for name in too_old(&all.backups().await?, keep) {
         all.delete(name).await?;
@@ -322,7 +322,7 @@ fn too_old(backups: &BTreeMap<String, bool>, keep: u32) -> Vec<&str> {
     old.map(|(name, _)| name.as_str()).collect()
 }
 
-/// What a backup is to be encrypted with, as a node that encrypts its data says it.
+/// Builds the backup's cipher and wrapped key from the data key that an encrypting node returned.
 fn sealed_by(key: DataKey) -> Result<(Arc<Seal>, WrappedKey), Error> {
     let unreadable =
         || Error::Message("the node returned an invalid encryption key for the backup".to_owned());
@@ -403,7 +403,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_whole_ones_are_kept() {
+    fn retention_preserves_latest_complete_backups() {
         let backups = [
             ("20261201T000000Z", true),
             ("20261202T000000Z", false),
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_partition_says_of_transfers_is_read() {
+    fn transfer_watermarks_are_decoded() {
         let document = json!({ "7": { "acknowledged": { "2": 9 }, "applied": {} } });
         let seen: BTreeMap<u32, Transfers> = parse(&document).unwrap();
         assert_eq!(seen[&7].acknowledged, BTreeMap::from([(2, 9)]));

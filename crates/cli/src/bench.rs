@@ -1,4 +1,4 @@
-//! `levada bench`: a small load on a running node. `scripts/bench` measures the figures of the docs.
+//! `levada bench`: a small load test of a running node. The results in the docs come from `scripts/bench`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,8 +16,8 @@ use crate::words::print;
 
 /// Entries of a batch.
 const BATCH_MAX: u64 = 10;
-/// Empty receives in a row after which a connection takes the queue for empty. One is not enough: the parts of a queue
-/// on several nodes do not answer alike.
+/// Consecutive empty receives after which a connection considers the queue empty. One is not enough, because a receive
+/// may not reach every queue partition.
 const EMPTY_RECEIVES_MAX: u32 = 5;
 
 /// What to do, how often, how wide.
@@ -62,7 +62,7 @@ struct Figures {
 /// Runs the load and prints a table.
 pub(crate) async fn run(options: Options) -> Result<(), Error> {
     let client = options.scope.apply(options.node.client().await?);
-    // A new name each time: that of a deleted queue can't be used again for a minute.
+    // Use a new name each time: a deleted queue's name cannot be reused for a minute.
     let name = format!("levada-bench-{}", std::process::id());
     let request = json!({ "QueueName": name }).to_string();
     let created = call(&client, "CreateQueue", &request).await?;
@@ -97,7 +97,7 @@ async fn call(client: &Client, action: &str, body: &str) -> Result<Value, Error>
     Ok(client.send(&request).await?.json()?)
 }
 
-/// Runs `step` on every connection at once.
+/// Runs `step` on all connections concurrently.
 async fn all<F>(options: &Options, step: impl Fn() -> F) -> Result<Figures, Error>
 where
     F: Future<Output = Result<Figures, Error>> + Send + 'static,

@@ -33,7 +33,7 @@ and peers.tls.key to their paths. Store ca.key securely: anyone who has it can i
     },
 }
 
-/// What can be a file's name and a host's.
+/// Accepts a name that is valid as both a file name and a host name.
 fn name(text: &str) -> Result<String, String> {
     let is_fit = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
     if text.is_empty() || !text.chars().all(is_fit) || text.starts_with(['.', '-']) || text == "ca"

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::OnceCell;
 
-/// The most pages of one list: a million leases at AWS's page size.
+/// Maximum pages of one list: a million leases at AWS's page size.
 pub(crate) const PAGES_MAX: u32 = 1_000;
 const KEY_VARIABLES: [&str; 3] = [
     "AWS_ACCESS_KEY_ID",
@@ -168,7 +168,8 @@ impl NodeArgs {
         self.client.get_or_try_init(|| self.find()).await.cloned()
     }
 
-    /// A client for admin operations. It uses no proxy, which would see the tokens and which a node would refuse.
+    /// A client for admin operations. It uses no proxy, because a proxy would see the tokens and nodes reject proxied
+    /// requests.
     #[levada_types::boxed]
     pub(crate) async fn client(&self) -> Result<Client, Error> {
         let client = self.aws_client().await?.without_proxy();

@@ -1,4 +1,4 @@
-//! `levada iam`: why somebody may do something, or may not. What changes users and policies are AWS's own tools.
+//! `levada iam`: explains authorization decisions. Users and policies are managed with AWS's own tools.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `levada lease`: who reads what of a stream, and how far behind, as the lease tables of Amazon's client library say.
+//! `levada lease`: shows the owner and lag of each shard, from KCL's lease tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_told_from_what_else_is_in_the_table() {
+    fn leases_are_distinguished_from_other_items() {
         let item = json!({
             "leaseKey": { "S": "shardId-000000000001" },
             "leaseOwner": { "S": "worker-1" },

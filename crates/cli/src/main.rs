@@ -41,8 +41,8 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use tokio::runtime::Builder;
 
-/// The buffers of log and blocks live for seconds and are allocated again and again: jemalloc keeps their pages. A Mac, where
-/// people develop, has its own allocator.
+/// Log and block buffers are short-lived and constantly reallocated, and jemalloc retains their pages. macOS, which is
+/// used for development, uses the system allocator.
 #[cfg(all(feature = "jemalloc", not(target_os = "macos")))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -243,7 +243,7 @@ fn run<T, E: From<std::io::Error>>(command: impl Future<Output = Result<T, E>>) 
     run_with(Builder::new_multi_thread(), command)
 }
 
-/// The same on a runtime that the caller has set up.
+/// Like [`run`], on a runtime that the caller has configured.
 fn run_with<T, E: From<std::io::Error>>(
     mut builder: Builder,
     command: impl Future<Output = Result<T, E>>,

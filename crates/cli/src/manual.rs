@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_has_a_page_and_every_shell_its_completions() {
+    fn man_pages_and_completions_are_generated() {
         let directory = tempfile::tempdir().unwrap();
         let options = ManualOptions {
             directory: directory.path().join("manual"),

@@ -1,4 +1,4 @@
-//! Gets the master keys that the configuration names: out of files, or from a KMS, which keeps its own.
+//! Loads the configured master keys from files, or accesses them through a KMS.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 
 use crate::connection::variable;
 
-/// A master key cannot be used. It is not repeated in a message.
+/// Why a master key cannot be used. The message never contains the key.
 #[derive(Debug, Error)]
 pub(crate) enum MasterKeyError {
     #[error(
@@ -46,7 +46,7 @@ pub(crate) fn encryption() -> Result<Option<Encryption>, crate::error::Error> {
     named.map_err(|e| crate::error::Error::Message(e.to_string()))
 }
 
-/// The keys that are named, if any are.
+/// Loads the configured keys, if any.
 pub(crate) fn master_keys(
     named: Option<&Encryption>,
 ) -> Result<Option<MasterKeys>, MasterKeyError> {
@@ -79,7 +79,7 @@ fn read(path: &Path) -> Result<Arc<dyn MasterKey>, MasterKeyError> {
     Ok(Arc::new(key))
 }
 
-/// A key in a KMS. It is asked with the keys in AWS's usual variables.
+/// A key in a KMS, which is accessed with the credentials in AWS's standard variables.
 struct KmsKey {
     server: Client,
     key: String,
@@ -113,7 +113,7 @@ impl KmsKey {
         })
     }
 
-    /// Asks for one member of an answer, on a thread that may block.
+    /// Calls the KMS and returns one field of the response. Blocks.
     fn ask(&self, action: &str, body: &Value, member: &str) -> Result<Vec<u8>, String> {
         let answer = Handle::current().block_on(self.server.json(JsonService::Kms, action, body));
         let answer = answer.map_err(|e| e.to_string())?;

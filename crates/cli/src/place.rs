@@ -1,4 +1,4 @@
-//! Where a backup is kept: a directory, or a bucket of a store that speaks S3 (`s3.rs`). Either holds the same files.
+//! A backup's location: a directory, or an S3-compatible bucket (`s3.rs`). Both hold the same files.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -42,7 +42,7 @@ impl Place {
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3") => Ok(Self::Bucket(
                 Bucket::open(&format!("s3://{rest}"), aws).await?,
             )),
-            // As a path, it would put the backup on the machine that it should outlive.
+            // Treated as a path, this URL would put the backup on the machine that it should outlive.
             Some((scheme, _)) => Err(Error::Message(format!(
                 "unsupported backup location {scheme}://; specify a directory or s3://bucket/prefix"
             ))),
@@ -50,7 +50,7 @@ impl Place {
         }
     }
 
-    /// Fails if anything is there: a backup never overwrites files.
+    /// Fails if the location is not empty: a backup never overwrites files.
     pub(crate) async fn expect_empty(&self) -> Result<(), Error> {
         match self {
             Self::Dir(dir) => {
@@ -65,7 +65,7 @@ impl Place {
         }
     }
 
-    /// Creates a partition's file, or replaces it. It is encrypted with `seal` if there is one.
+    /// Creates or replaces a partition's file, encrypted if a cipher is given.
     pub(crate) fn create(
         &self,
         partition: u32,
@@ -93,7 +93,7 @@ impl Place {
         }
     }
 
-    /// What is in this place, by name, and whether it is a complete backup.
+    /// The names at this location, and whether each is a complete backup.
     pub(crate) async fn backups(&self) -> Result<BTreeMap<String, bool>, Error> {
         let dir = match self {
             Self::Bucket(bucket) => return bucket.backups().await,
@@ -108,7 +108,7 @@ impl Place {
         Ok(found)
     }
 
-    /// Deletes one of them. The manifest goes first, so that a partly deleted backup does not count as one.
+    /// Deletes a backup. The manifest is deleted first, so that a partly deleted backup does not count as complete.
     pub(crate) async fn delete(&self, name: &str) -> Result<(), Error> {
         let dir = match self {
             Self::Bucket(bucket) => return bucket.delete(name).await,
@@ -136,7 +136,7 @@ impl fmt::Display for Place {
 }
 
 impl FileWriter {
-    /// Adds a part of a partition as the node sent it. Returns how many rows and blocks the file has now.
+    /// Appends a chunk of a partition as the node sent it. Returns the file's row and block counts.
     pub(crate) async fn add(&mut self, part: Vec<u8>) -> Result<(usize, usize), Error> {
         let summary = match self {
             Self::Dir(writer) => {
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_directory_with_anything_in_it_is_refused() {
+    async fn non_empty_directory_is_rejected() {
         let dir = std::env::temp_dir().join(format!("levada-place-{}", std::process::id()));
         let place = Place::Dir(dir.clone());
         place.expect_empty().await.unwrap();

@@ -33,11 +33,11 @@ use crate::error::Error;
 const PART_BYTES: usize = 32 * 1024 * 1024;
 /// The most parts of one file in S3: 312 GiB for a partition.
 const PARTS_MAX: u64 = 10_000;
-/// Parts that are uploaded at one time, besides the one that is being filled.
+/// Parts that are uploaded concurrently, besides the one being filled.
 const PARTS_AT_ONCE: usize = 2;
-/// Bytes that a restore asks for at one time.
+/// Bytes that a restore reads per request.
 const READ_BYTES: u64 = 8 * 1024 * 1024;
-/// Time of one attempt of a request, with its body.
+/// Timeout of one attempt of a request, including its body.
 const TRY_MAX: Duration = Duration::from_secs(180);
 /// How often a request is repeated after a failure of the network or the store: for at least a minute.
 const RETRIES_MAX: usize = 32;
@@ -52,7 +52,7 @@ const CAUSE_CHARS_MAX: usize = 200;
 pub(crate) struct Bucket {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
-    /// A part of the names of this backup's files: other backups have another one.
+    /// A component of this backup's file names, which distinguishes them from other backups' files.
     tag: u32,
     /// Runs the requests of blocking callers.
     runtime: Handle,
@@ -90,7 +90,7 @@ impl Bucket {
         Self::with_tries(url, variables, TRY_MAX, builder)
     }
 
-    /// Like `new`, with another time for each attempt.
+    /// Like `new`, with a custom timeout for each attempt.
     fn with_tries(
         url: &str,
         set: impl Fn(&str) -> Option<String>,
@@ -174,7 +174,7 @@ impl Bucket {
         put.map(|_| ()).map_err(|e| self.location.failed(&e))
     }
 
-    /// What is under the prefix, by the next part of its name, and whether it is a complete backup.
+    /// The next path components under the prefix, and whether each is a complete backup.
     pub(crate) async fn backups(&self) -> Result<BTreeMap<String, bool>, Error> {
         let mut found = BTreeMap::new();
         let mut listed = self.store.list(Some(&self.prefix));
@@ -189,7 +189,7 @@ impl Bucket {
         Ok(found)
     }
 
-    /// Deletes one of them, the manifest first.
+    /// Deletes a backup, starting with its manifest.
     pub(crate) async fn delete(&self, name: &str) -> Result<(), Error> {
         let prefix = self.key(name);
         let manifest = prefix.clone().join(MANIFEST_FILE);
@@ -216,7 +216,7 @@ impl Bucket {
         Ok(keys)
     }
 
-    /// An object, whole.
+    /// Reads a whole object.
     pub(crate) async fn read(&self, key: &Path) -> Result<Bytes, Error> {
         let read = async { self.store.get(key).await?.bytes().await };
         read.await.map_err(|e| self.location.failed(&e))
@@ -235,7 +235,7 @@ impl Bucket {
 }
 
 impl Upload {
-    /// Adds a part of a partition as the node sent it.
+    /// Appends a chunk of a partition as the node sent it.
     pub(crate) async fn add(&mut self, part: Vec<u8>) -> Result<(), Error> {
         let (header, part) = self.framer.frame(part.into())?;
         let bytes = self.framer.summary().bytes;
@@ -309,7 +309,7 @@ impl ObjectReader {
         let meta = self.runtime.block_on(async {
             match self.store.head(&self.key).await {
                 Ok(meta) => Ok(meta),
-                // An answer to HEAD has no body, and so no error code.
+                // A HEAD response has no body, and so no error code.
                 Err(_) => self.store.get(&self.key).await.map(|found| found.meta),
             }
         });
@@ -408,7 +408,7 @@ impl Location {
     }
 }
 
-/// The error code in a store's answer. The rest of the answer is not shown: it may repeat the request's headers.
+/// Extracts the error code from a store's response. The rest is not shown, because it may repeat the request's headers.
 fn code(error: &dyn std::fmt::Display) -> Option<String> {
     let text = error.to_string();
     let (_, rest) = text.split_once("<Code>")?;
@@ -438,7 +438,7 @@ mod tests {
     ];
 
     #[tokio::test]
-    async fn a_url_names_a_bucket_and_perhaps_a_prefix() {
+    async fn url_has_bucket_and_optional_prefix() {
         for (url, shown) in [
             ("s3://backups/levada/1/", "s3://backups/levada/1"),
             ("s3://backups", "s3://backups"),
@@ -452,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_in_the_environment_is_named_and_no_secret_is() {
+    fn missing_variables_are_reported_without_secrets() {
         let error = bucket("s3://b/1", &[("AWS_ACCESS_KEY_ID", "key")])
             .err()
             .unwrap();
@@ -470,9 +470,9 @@ mod tests {
         );
     }
 
-    /// The store does not answer the first two requests, and accepts the third.
+    /// The store ignores the first two requests and accepts the third.
     #[tokio::test]
-    async fn what_took_its_whole_time_is_tried_again() {
+    async fn timed_out_request_is_retried() {
         use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_endpoint_for_s3_comes_before_the_one_for_all() {
+    async fn s3_endpoint_variable_overrides_general_one() {
         let both = [
             KEYS[0],
             KEYS[1],

@@ -119,7 +119,7 @@ impl Options {
     }
 }
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it receives a stop signal.
 pub(crate) fn run(options: Options) -> ExitCode {
     let variable = |name: &str| std::env::var(name).ok();
     let load = if options.dev {

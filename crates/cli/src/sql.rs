@@ -13,9 +13,9 @@ use crate::connection::{ProfileArgs, resolve, variable};
 use crate::functions::launcher;
 use crate::words::print;
 
-/// What is sent as a key if none is set.
+/// The placeholder that is sent if no key is set.
 const ANY_KEY: &str = "any";
-/// Bytes of a file of SQL.
+/// Maximum size of a SQL file.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 pub(crate) const EXAMPLES: &str = "Examples:
@@ -98,7 +98,7 @@ pub(crate) struct Options {
     pom: bool,
 }
 
-/// What went wrong.
+/// Why the command failed.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
     #[error(transparent)]
@@ -136,7 +136,7 @@ pub(crate) fn run(options: Options) -> Result<(), Error> {
     if options.pom {
         return Ok(print(levada_sql::POM)?);
     }
-    // One thread: it is the one whose end Flink's process hears of, so it has to be there until the end.
+    // Use one thread: Flink's process is killed when this thread exits, so it must live until the end.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -210,7 +210,7 @@ async fn ask(options: Options) -> Result<(), Error> {
     }
 }
 
-/// The text that is run, and what it is called.
+/// Returns the script and its name for error messages.
 fn read(file: Option<PathBuf>, execute: Option<String>) -> Result<(String, String), Error> {
     let Some(file) = file else {
         return Ok(("-e".to_owned(), execute.unwrap_or_default()));
@@ -240,7 +240,7 @@ fn read(file: Option<PathBuf>, execute: Option<String>) -> Result<(String, Strin
     }
 }
 
-/// Where Flink and Java are.
+/// Locates Flink and Java.
 fn place(flink: Option<PathBuf>) -> Place {
     let home = variable("HOME").map(PathBuf::from).unwrap_or_default();
     let java = variable("JAVA_HOME").map(|home| PathBuf::from(home).join("bin/java"));
@@ -273,7 +273,8 @@ fn store_client(aws: &ProfileArgs) -> Result<Option<Client>, levada_client::Erro
     Client::new(&Settings::resolve(options, &store_variable)?).map(Some)
 }
 
-/// The store that `s3://` in a query means, by the variables that name it to a node. Without an endpoint Flink's own ways decide.
+/// The Flink settings for `s3://` paths, from the variables that configure a node's object store. Without an endpoint,
+/// Flink's defaults apply.
 fn store() -> Vec<(&'static str, String)> {
     let either = |own: &str, aws: &str| variable(own).or_else(|| variable(aws));
     let Some(endpoint) = either("LEVADA_S3_ENDPOINT", "AWS_ENDPOINT_URL_S3") else {

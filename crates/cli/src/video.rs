@@ -1,4 +1,4 @@
-//! `levada video`: cameras and files into video streams, and what those have.
+//! `levada video`: sends cameras and files to video streams, and lists the streams.
 
 use std::io::{self, Write as _};
 
@@ -69,7 +69,7 @@ pub(crate) struct PutOptions {
     aws: ProfileArgs,
 }
 
-/// What went wrong.
+/// Why the command failed.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
     #[error(transparent)]
@@ -103,7 +103,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         as_live: options.live,
     };
     let say = |line: &str| {
-        // A closed output ends no camera.
+        // A closed standard output does not stop the upload.
         let _ = writeln!(io::stdout(), "{line}");
     };
     let mut signals = Signals::new()?;
@@ -148,7 +148,7 @@ mod tests {
     use crate::document::parse;
 
     #[test]
-    fn video_streams_read_as_a_table() {
+    fn video_streams_are_formatted_as_table() {
         let document = json!({ "at_ms": 100_000, "video": [
             { "name": "door", "retention_hours": 24, "fragments": 9, "from_ms": 1_000, "to_ms": 91_000, "heard_ms": 98_000,
               "bits_per_s": 4_000_500 },

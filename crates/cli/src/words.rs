@@ -1,4 +1,4 @@
-//! Formats figures and texts for people, and prints them.
+//! Formats and prints human-readable numbers and text.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -11,7 +11,7 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     }
 }
 
-/// Milliseconds for people.
+/// Formats a duration given in milliseconds.
 pub(crate) fn in_words(ms: u64) -> String {
     match ms {
         0 => "0".to_owned(),
@@ -22,7 +22,7 @@ pub(crate) fn in_words(ms: u64) -> String {
     }
 }
 
-/// Bytes for people.
+/// Formats a size given in bytes.
 pub(crate) fn bytes_in_words(bytes: u64) -> String {
     const KIB: u64 = 1024;
     match bytes {
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_told_in_what_people_use() {
+    fn durations_use_readable_units() {
         let told: Vec<String> = [0, 999, 59_000, 3_600_000, 90_000_000]
             .map(in_words)
             .to_vec();
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_told_in_what_people_use() {
+    fn sizes_use_readable_units() {
         let told: Vec<String> = [0, 9_999, 10_240, 52_428_800, 1 << 40]
             .map(bytes_in_words)
             .to_vec();
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strangers_text_does_not_move_the_cursor() {
+    fn control_characters_are_escaped() {
         let shown = printable("a\tb\n\u{1b}[2J\r\u{202e}grüezi", 100);
         assert_eq!(shown, "a\tb\n\\u{1b}[2J\\u{d}\\u{202e}grüezi");
         let shown = printable("äöü", 2);

@@ -1,7 +1,7 @@
-//! `levada cluster`: what an operator sees of a cluster and does to it.
+//! `levada cluster`: inspects and manages a cluster.
 //!
-//! Each change is one request, which the cluster then carries out by itself: a command that is interrupted
-//! only stops watching. Progress goes to the standard error, what a command answers to the standard output.
+//! Each change is one request, which the cluster then carries out by itself, so interrupting a command only stops the
+//! watching. Progress goes to standard error and results to standard output.
 
 mod readdress;
 mod status;
@@ -332,12 +332,12 @@ async fn name_of(at: &At, id: &str) -> String {
     status.names().name(id).to_owned()
 }
 
-/// One operation, through the node at the endpoint.
+/// Calls an admin operation on the selected node.
 async fn operate(at: &At, name: &str, body: &Value) -> Result<Value, Error> {
     Ok(at.node.admin(name, body).await?)
 }
 
-/// Prints the result of a command, as JSON or in words.
+/// Prints the result of a command as JSON or text.
 fn say(at: &At, document: &Value, words: &str) -> Result<(), Error> {
     let text = if at.json {
         format!("{document:#}\n")

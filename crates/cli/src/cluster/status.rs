@@ -6,7 +6,7 @@ use levada_admin_model::status::{Partition, Status};
 
 use crate::document::or_dash;
 
-/// The status as tables for people.
+/// Formats the status as tables.
 pub(super) fn table(document: &Status) -> String {
     let mut out = String::new();
     let names = document.names();
@@ -35,7 +35,8 @@ pub(super) fn table(document: &Status) -> String {
     if let Some(summary) = document.repair_summary() {
         let _ = writeln!(out, "{summary}");
     }
-    // Zones and replica sets are shown only if there are any: in a small cluster each member has a copy of everything.
+    // Zones and replica sets are shown only if there are any: in a small cluster, every member has a replica of every
+    // partition.
     let has_zones = document.members.iter().any(|m| !m.zone.is_empty());
     let partial = 1..document.members.len();
     let has_sets = document
@@ -104,7 +105,7 @@ pub(super) fn table(document: &Status) -> String {
     out
 }
 
-/// How many entries each member lags behind, without those that do not.
+/// Each lagging member's lag in log entries.
 fn lag(partition: &Partition) -> String {
     let behind = partition.lag.iter().filter(|(_, entries)| **entries > 0);
     let words: Vec<String> = behind
@@ -144,7 +145,7 @@ mod tests {
     use crate::document::parse;
 
     #[test]
-    fn a_status_reads_as_a_table() {
+    fn status_is_formatted_as_table() {
         let document = serde_json::json!({
             "cluster": "00ff", "node": "n1", "ready": false, "reason": "no leader",
             "members": [{ "node": "n1", "peer_address": "a:1", "http_address": "0.0.0.0:2", "state": "self", "leads": 1, "draining": true }],
@@ -169,7 +170,7 @@ partition  leader  term  last  applied  lag
     }
 
     #[test]
-    fn sets_and_zones_are_shown_where_there_are_any() {
+    fn replica_sets_and_zones_are_shown_if_present() {
         let member = |node: &str, zone: &str| serde_json::json!({ "node": node, "peer_address": "a:1", "http_address": "a:2", "state": "up", "leads": 1, "copies": 1, "zone": zone });
         let document = serde_json::json!({
             "cluster": "00ff", "node": "n1", "ready": true,

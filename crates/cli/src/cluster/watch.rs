@@ -11,13 +11,13 @@ use crate::connection::NodeArgs;
 use crate::document::{or_dash, parse};
 use crate::error::Error;
 
-/// The replicas of a partition.
+/// The number of replicas of a partition.
 const REPLICAS: usize = 3;
 /// How often the status is read.
 const POLL_EVERY: Duration = Duration::from_millis(300);
-/// For how long a command waits. The cluster goes on without it.
+/// How long a command waits. The cluster continues the change afterwards.
 const WATCH_MAX: Duration = Duration::from_secs(1_800);
-/// For how long the node that is asked may be unreachable.
+/// How long the queried node may be unreachable.
 const AWAY_MAX: Duration = Duration::from_secs(20);
 
 /// One line of progress.
@@ -41,7 +41,7 @@ pub(super) async fn until_drained(via: &NodeArgs, node: &str) -> Result<(), Erro
     .await
 }
 
-/// Returns when every partition is led by the node that should lead it.
+/// Returns when every partition has its target leader.
 pub(super) async fn until_balanced(via: &NodeArgs) -> Result<(), Error> {
     watch(async || {
         let left = misplaced(&parse::<Status>(&via.status().await?)?, |p| {
@@ -53,7 +53,7 @@ pub(super) async fn until_balanced(via: &NodeArgs) -> Result<(), Error> {
     .await
 }
 
-/// Returns when no change of members is under way, and all copies of partitions are on the nodes of their replica sets.
+/// Returns when no membership change is in progress and every replica is on a node of its partition's replica set.
 pub(super) async fn until_settled(via: &NodeArgs) -> Result<(), Error> {
     watch(async || {
         let document = parse::<Status>(&via.status().await?)?;
@@ -85,7 +85,7 @@ pub(super) fn misplaced(
     moves.collect()
 }
 
-/// The progress of a change of members, in a line.
+/// Formats the progress of a membership change as one line.
 fn progress(change: &Change, members: &[Member], report: &Report) -> String {
     let (kind, address) = (&change.kind, &change.address);
     let node = or_dash(change.node.as_ref());
@@ -136,7 +136,7 @@ async fn watch(mut poll: impl AsyncFnMut() -> Result<Option<String>, Error>) -> 
                 }
             }
             Err(error) if seen.elapsed() > AWAY_MAX => return Err(error),
-            // A node that is busy or restarts is asked again.
+            // Retry if the node is busy or restarting.
             Err(_) => {}
         }
         if began.elapsed() > WATCH_MAX {
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_is_a_line() {
+    fn progress_is_formatted_as_one_line() {
         let report = json!({
             "partition_count": 2,
             "partitions": [{ "voters": ["n1", "n4"] }, { "voters": ["n1"] }],
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn only_leaders_that_are_elsewhere_move() {
+    fn only_misplaced_leaders_are_listed() {
         let document = json!({ "partitions": [
             { "partition": 0, "leader": "n1", "preferred": "n1" },
             { "partition": 1, "leader": "n1", "preferred": "n2" },

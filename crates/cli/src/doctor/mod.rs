@@ -1,5 +1,5 @@
-//! `levada doctor`: looks at a configuration, a data directory and a running cluster, and says in words
-//! what is wrong and what to do. Changes nothing.
+//! `levada doctor`: checks a configuration, a data directory and a running cluster, and explains each problem and its
+//! remedy. It changes nothing.
 
 mod resources;
 
@@ -28,8 +28,8 @@ use crate::words::print;
 const WARNINGS: u8 = 3;
 /// The area of resource findings, which is listed last.
 const RESOURCES: &str = "resources";
-/// For how long a cluster may be unsettled before that is a problem, and how often it is looked at meanwhile. A healthy cluster
-/// moves leaders too, and each has no successor for a moment.
+/// How long a cluster may be unsettled before that is a problem. A healthy cluster also moves leaders, which briefly
+/// leaves partitions without one.
 const UNSETTLED_MAX: Duration = Duration::from_secs(3);
 /// The same limit while every member is up. Replica health is gossiped once a second, so it is stale just after a start.
 const UNSETTLED_ALL_UP_MAX: Duration = Duration::from_secs(10);
@@ -81,8 +81,8 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         }
     }
     if let Some(dir) = data {
-        // The directory of a configuration is made by the first start. One on the command line must exist, or is
-        // misspelt.
+        // The first start creates a configuration's directory. A directory on the command line must exist, or it is
+        // misspelled.
         let findings = if is_named && !dir.exists() {
             vec![Finding::problem(format!(
                 "data directory {} does not exist; specify the directory that `levada serve` \
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_worst_decides() {
+    fn worst_finding_determines_result() {
         let areas = vec![
             ("a", vec![Finding::fine("one"), Finding::warning("two")]),
             ("b", vec![]),

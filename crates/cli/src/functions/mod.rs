@@ -1,4 +1,4 @@
-//! `levada functions`: functions written for AWS Lambda, and what invokes them.
+//! `levada functions`: runs and inspects Lambda functions and their event sources.
 
 mod host;
 mod processes;
@@ -29,7 +29,7 @@ pub(crate) enum Command {
     Child(run::ChildOptions),
 }
 
-/// What went wrong.
+/// Why the command failed.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
     #[error(transparent)]
@@ -38,7 +38,7 @@ pub(crate) enum Error {
     Client(#[from] levada_client::Error),
     #[error(transparent)]
     Source(#[from] SourceError),
-    /// The system does not run the command, as a script without its first line.
+    /// The command cannot be executed, such as a script without a shebang line.
     #[error("failed to run {command}: {error}")]
     Child { command: String, error: io::Error },
     #[error(transparent)]

@@ -1,4 +1,4 @@
-//! `levada functions run`: the options of a supervisor, and what each of its children begins as.
+//! `levada functions run`: the supervisor's options, and the launcher of its child processes.
 
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
@@ -91,8 +91,8 @@ pub(super) fn run(options: Options) -> Result<(), Error> {
         stores_logs: !options.no_cloudwatch_logs,
         sources: sources.collect::<Result<_, _>>()?,
     };
-    // One thread: what is between a node and a function is little work for each event, and two threads would wake each other for
-    // it. It is also the one whose end the children hear of, so it has to be there until the end.
+    // Use one thread: each event needs little work, and two threads would only wake each other. The children are killed
+    // when this thread exits, so it must live until the end.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -101,7 +101,7 @@ pub(super) fn run(options: Options) -> Result<(), Error> {
     Ok(ended?)
 }
 
-/// Becomes the command of a function. Returns only if it can't.
+/// Replaces this process with a function's command. Returns only on failure.
 pub(super) fn become_child(options: &ChildOptions) -> Error {
     let command = options.command.first().cloned().unwrap_or_default();
     Error::Child {

@@ -12,7 +12,7 @@ use crate::view::patterns::Sample;
 use crate::view::{Of, VALUE_CHARS_MAX, age, figure, shown, table_of};
 use crate::words::{one_line, print};
 
-/// Characters of a line of a function's log: a whole log has no more.
+/// Maximum characters of a log line, which is the size of a whole log tail.
 const LINE_CHARS_MAX: usize = 4 * 1_024;
 
 /// One function, and one of what it is given.
@@ -139,7 +139,7 @@ fn log(document: &Logs) -> String {
     out
 }
 
-/// One function in words.
+/// Formats the details of one function.
 fn page(document: &FunctionDetails) -> String {
     let mut out = format!(
         "{}, a function of account {} in {}: timeout {} s, memory {} MB\n",
@@ -240,7 +240,7 @@ mod tests {
     use crate::document::parse;
 
     #[test]
-    fn functions_read_as_a_table() {
+    fn functions_are_formatted_as_table() {
         let document = json!({ "functions": [
             { "name": "resize", "idle": 2, "busy": 1, "invocations": 9, "errors": 1, "sources": [
                 { "waiting": 3, "result": "OK" }, { "waiting": 4, "result": "E: no\u{1b}" },

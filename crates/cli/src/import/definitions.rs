@@ -7,13 +7,13 @@ use serde_json::Value;
 /// Names and their values.
 pub(super) type Texts = BTreeMap<String, String>;
 
-/// Everything that a source has.
+/// All definitions of a source.
 #[derive(Debug, Default)]
 pub(super) struct Definitions {
     pub(super) queues: Vec<Queue>,
     pub(super) topics: Vec<Topic>,
     pub(super) streams: Vec<Stream>,
-    /// What is not imported, a line each.
+    /// One line for each item that is not imported.
     pub(super) notes: Vec<String>,
 }
 
@@ -73,7 +73,7 @@ impl Place {
         }
     }
 
-    /// Replaces region and account in the ARNs of a text by those of another place.
+    /// Replaces the region and account in a text's ARNs with those of `to`.
     pub(super) fn moved(&self, text: &str, to: &Self) -> String {
         let here = format!(":{}:{}:", self.region, self.account);
         let there = format!(":{}:{}:", to.region, to.account);
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arns_move_with_what_they_name() {
+    fn arns_are_rewritten_to_target_region_and_account() {
         let from = Place::of("arn:aws:sqs:elasticmq:000000000000:orders");
         let to = Place::of("arn:aws:sqs:eu-west-1:123456789012:x");
         let text = r#"{"a":"arn:aws:sqs:elasticmq:000000000000:dead","b":"arn:aws:iam::000000000000:root","c":"arn:aws:sqs:eu-west-1:999999999999:x"}"#;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_are_compared_by_what_they_say() {
+    fn json_documents_are_compared_semantically() {
         assert!(is_same(
             r#"{"maxReceiveCount":3,"deadLetterTargetArn":"a"}"#,
             r#"{ "deadLetterTargetArn": "a", "maxReceiveCount": "3" }"#

@@ -9,21 +9,21 @@ use super::definitions::{Definitions, Place, Queue, Texts};
 use super::hocon::{self, Found, Members, Problem, Value};
 use super::settings::{SETTINGS, Setting, Unit};
 
-/// Bytes of a configuration.
+/// Maximum size of a configuration file.
 const FILE_BYTES_MAX: usize = 1024 * 1024;
 /// The ARN prefix of a file's queues, until their real region and account are known.
 const PLACE: &str = "arn:aws:sqs:elasticmq:000000000000:";
-/// The most receives that can be set before a message is a dead letter.
+/// The upper limit of `maxReceiveCount`.
 const RECEIVE_COUNT_MAX: u64 = 1_000;
-/// ElasticMQ's default settings. Its documentation tells to include them in every file; they have no queues.
+/// ElasticMQ's default configurations. Its documentation says to include them in every file; they define no queues.
 const OWN_DEFAULTS: [&str; 2] = [
     "classpath(\"application.conf\")",
     "classpath(\"application\")",
 ];
 
-/// Collects what has to be told about a file, and what is resolved once all queues are known.
+/// Collects the notes about a file, and the references that are resolved once all queues are known.
 struct Reader {
-    /// With their lines.
+    /// Each note with its line number.
     notes: Vec<(usize, String)>,
     dead_letters: Vec<DeadLetters>,
 }
@@ -147,7 +147,7 @@ impl Reader {
         }
     }
 
-    /// Notes a setting of the server, which is not imported.
+    /// Adds a note for a server setting, which is not imported.
     fn server_setting(&mut self, key: &str, found: &Found) {
         let said = match key {
             "auto-create-queues" => {
@@ -239,7 +239,7 @@ impl Reader {
         })
     }
 
-    /// Notes the settings of a queue that Levada has no counterpart for.
+    /// Adds notes for the queue settings that have no counterpart in Levada.
     fn without_counterpart(&mut self, name: &str, left: Members) {
         for (key, found) in left {
             let said = match key.as_str() {
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_is_read_by_the_names_of_both_versions() {
+    fn queue_settings_of_both_versions_are_parsed() {
         let found = of(
             "include classpath(\"application.conf\")\nqueues {\n a { defaultVisibilityTimeout = 1 minute, receiveMessageWait = \"2 s\" }\n \
              b { default-visibility-timeout = 60s, receive-message-wait = 2000, maximum-message-size = 256K, message-retention-period = 1.5 days }\n}",
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn dead_letters_of_a_fifo_queue_go_to_one() {
+    fn fifo_queue_gets_fifo_dead_letter_queue() {
         let found = of("queues { a { fifo = true, deadLettersQueue { name = b, maxReceiveCount = 3 } }, b { fifo = yes } }").unwrap();
         assert_eq!(found.queues[0].name, "a.fifo");
         assert_eq!(
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_counterpart_is_named() {
+    fn unsupported_settings_are_reported() {
         let found = of("rest-sqs.bind-port = 1\nqueues {\n a {\n copyTo = b\n delay = 1500 ms\n colour = red\n tags { a.b = 1 }\n deadLettersQueue { name = x, maxReceiveCount = 1 } } }").unwrap();
         let begins = [
             "line 5: delay of a is 1500 ms, which is 1",
@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_its_line() {
+    fn errors_include_line_number() {
         for (text, said) in [
             (
                 "queues {\n a { delay = soon } }",

@@ -1,4 +1,4 @@
-//! Creates what was read, by AWS's API, so that definitions can be moved to any server and back.
+//! Creates the definitions through AWS's API, so that they can be moved to any server and back.
 //!
 //! What exists already is changed only with `--update`. Attributes that are documents, such as policies and redrive
 //! policies, are set last, when everything that they may name exists.
@@ -14,7 +14,7 @@ pub(super) const TAG: &str = "tag ";
 
 pub(super) struct Importer<'a> {
     pub(super) server: &'a Client,
-    /// Whether existing things may be changed.
+    /// Whether existing resources may be updated.
     pub(super) is_update: bool,
     pub(super) is_dry_run: bool,
     pub(super) rows: Vec<Row>,
@@ -154,14 +154,14 @@ impl Importer<'_> {
         Ok(true)
     }
 
-    /// Compares an existing queue with the wanted one, and sets what differs.
+    /// Compares an existing queue with its definition, and sets the attributes that differ.
     async fn queue(
         &self,
         wanted: &Queue,
         is_new: bool,
     ) -> Result<(Outcome, Vec<Difference>), Error> {
         let Some(url) = reading::queue_url(self.server, &wanted.name).await? else {
-            // Somebody has deleted it meanwhile.
+            // The queue was deleted concurrently.
             return Ok((
                 Outcome::Refused("the queue was deleted during the import".to_owned()),
                 Vec::new(),

@@ -1,8 +1,8 @@
 //! `levada import`: creates here the queues of an ElasticMQ configuration, or everything that another server with AWS's
 //! API has. Definitions only: no message is read or sent. With source and endpoint exchanged it moves them back.
 //!
-//! `elasticmq` and `reading` read `definitions`; `making` and `topics` create them on a server, and `outcome` reports
-//! what was done.
+//! `elasticmq` and `server_reader` read `definitions`; `importer` and `topics` create them on a server; `outcome`
+//! reports the results.
 
 mod definitions;
 mod elasticmq;
@@ -26,7 +26,7 @@ use definitions::Definitions;
 use making::Importer;
 use outcome::Outcome;
 
-/// The exit code when something existing differs and was left. `levada doctor` has the same for warnings.
+/// The exit code when an existing resource differs and was not updated. `levada doctor` uses it for warnings.
 const DIFFERS: u8 = 3;
 
 /// What is brought where. `--endpoint` is the destination: a node, or another server with AWS's API.
@@ -108,7 +108,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
     } else {
         outcome::words(rows, notes, options.dry_run)
     };
-    // After a failure, too: this much was done.
+    // Report the completed work after a failure, too.
     if made.is_ok() || !rows.is_empty() {
         print(&said)?;
     }

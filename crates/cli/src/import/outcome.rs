@@ -1,4 +1,4 @@
-//! Reports what was done for each definition, in words and as JSON.
+//! Reports the outcome for each definition as text or JSON.
 
 use std::fmt::Write as _;
 
@@ -8,10 +8,10 @@ use super::definitions::{Texts, is_document, is_same};
 use crate::cluster::align;
 use crate::words::one_line;
 
-/// Characters of a value in the words for people.
+/// Maximum characters of a value in the text output.
 const VALUE_CHARS_MAX: usize = 100;
 
-/// An attribute or a tag that does not have the wanted value.
+/// An attribute or a tag that does not have the desired value.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Difference {
     pub(super) what: String,
@@ -25,9 +25,9 @@ pub(super) enum Outcome {
     /// Created, but its endpoint has yet to confirm.
     MadeUnconfirmed,
     Same,
-    /// It existed, and is as wanted now.
+    /// The resource existed and was updated.
     Changed,
-    /// It existed, and was left as it is.
+    /// The resource exists with other settings and was not updated.
     Differs,
     Refused(String),
 }
@@ -40,8 +40,8 @@ pub(super) struct Row {
     pub(super) differences: Vec<Difference>,
 }
 
-/// What differs from what is wanted. Servers leave out some attributes with default values: for a missing one,
-/// `is_default` tells whether the wanted value is the default.
+/// Compares the actual values with the desired ones. Servers omit some attributes that have default values; for a
+/// missing one, `is_default` decides whether the desired value is the default.
 pub(super) fn differences(
     wanted: &Texts,
     there: &Texts,
@@ -126,7 +126,7 @@ pub(super) fn document(rows: &[Row], notes: &[String], is_dry_run: bool) -> Stri
     format!("{document:#}\n")
 }
 
-/// The whole report in words.
+/// The whole report as text.
 pub(super) fn words(rows: &[Row], notes: &[String], is_dry_run: bool) -> String {
     let mut out = String::new();
     let table: Vec<Vec<String>> = rows
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_answered_may_be_the_default() {
+    fn omitted_attribute_matches_default_value() {
         let texts = |of: &[(&str, &str)]| -> Texts {
             of.iter()
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))

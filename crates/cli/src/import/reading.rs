@@ -1,4 +1,4 @@
-//! Reads what a server has, by AWS's API: everything from the source, single things from the target.
+//! Reads definitions through AWS's API: all of the source's, and individual ones of the target.
 
 use levada_client::xml::Element;
 use levada_client::{Client, Error, JsonService, QueryService};
@@ -8,7 +8,7 @@ use super::definitions::{Definitions, Place, Queue, Stream, Subscription, Texts,
 use crate::connection::PAGES_MAX;
 use crate::document::list;
 
-/// Queues on a page, the most that AWS gives.
+/// The page size for listing queues, which is AWS's maximum.
 const QUEUES_ON_A_PAGE: &str = "1000";
 /// A queue's attributes that can be set.
 const OF_QUEUES: [&str; 15] = [

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_have_units() {
+    fn amounts_are_converted_by_unit() {
         for (text, seconds) in [
             ("10 seconds", 10.0),
             ("1.5m", 90.0),

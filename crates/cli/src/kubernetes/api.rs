@@ -1,7 +1,7 @@
 //! The one request that a pod sends to its API server: how many replicas a StatefulSet should have.
 //!
 //! It goes over TLS by rustls with ring, with the certificate authority and the token that Kubernetes gives every pod,
-//! and by HTTP/1.0, so that the answer ends with the connection.
+//! and by HTTP/1.0, so that the response ends with the connection.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use crate::error::Error;
 
 /// Where Kubernetes mounts a pod's service account.
 const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// Time of one request.
+/// Request timeout.
 const REQUEST_MAX: Duration = Duration::from_secs(5);
-/// Bytes of an answer. That for a scale has some hundreds.
+/// Maximum size of a response. A Scale object has a few hundred bytes.
 const ANSWER_BYTES_MAX: u64 = 1024 * 1024;
 const HEADERS_MAX: usize = 64;
 
@@ -39,8 +39,8 @@ impl Api {
         std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
     }
 
-    /// From the variables and files that Kubernetes gives every pod. Made again for each request, as the token is
-    /// replaced every hour.
+    /// Creates a client from the variables and files that Kubernetes gives every pod. Called for each request, because
+    /// the token rotates hourly.
     pub(super) fn in_cluster() -> Result<Self, Error> {
         let variable = |name: &str| {
             std::env::var(name).map_err(|_| {
@@ -96,7 +96,7 @@ impl Api {
         }
     }
 
-    /// The whole answer, head and body.
+    /// Returns the raw response, including its head.
     async fn get(&self, path: &str) -> Result<Vec<u8>, Error> {
         let server = ServerName::try_from(self.host.clone()).map_err(|e| {
             Error::Message(format!(
@@ -119,8 +119,7 @@ impl Api {
             .await;
         match read {
             Ok(_) => Ok(answer),
-            // The server closed the connection without TLS's `close_notify`. If the answer is not complete, parsing it
-            // fails.
+            // The server closed the connection without TLS's `close_notify`. An incomplete response fails to parse.
             Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => Ok(answer),
             Err(e) => Err(e.into()),
         }
@@ -148,7 +147,7 @@ fn connector(authority: &[u8]) -> Result<TlsConnector, Error> {
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// Splits an answer into status and body.
+/// Splits a response into status and body.
 fn split(answer: &[u8]) -> Result<(u16, &[u8]), Error> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
@@ -166,7 +165,7 @@ fn split(answer: &[u8]) -> Result<(u16, &[u8]), Error> {
     }
 }
 
-/// The replicas of a Scale. One without that member has none.
+/// Parses the replica count of a Scale object. A missing count means zero.
 fn wanted(body: &[u8]) -> Result<u64, Error> {
     let document: Value = serde_json::from_slice(body).map_err(|e| {
         Error::Message(format!(
@@ -189,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scale_is_read_and_nothing_else_is() {
+    fn only_scale_objects_are_parsed() {
         let whole = b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n{\"kind\":\"Scale\",\"spec\":{\"replicas\":5}}";
         let (status, body) = split(whole).unwrap();
         assert_eq!((status, wanted(body).unwrap()), (200, 5));
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_must_be_one() {
+    fn invalid_certificate_authority_is_rejected() {
         assert!(
             connector(b"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n").is_err()
         );

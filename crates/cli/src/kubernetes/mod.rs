@@ -1,9 +1,9 @@
-//! `levada kubernetes`: what a pod of a StatefulSet runs beside its node, so that nobody has to run `levada cluster`.
+//! `levada kubernetes`: the sidecar and hook of a StatefulSet's pods, which automate `levada cluster`.
 //!
-//! The StatefulSet's `replicas` is the number of members that there should be, but Kubernetes does not tell the pods
-//! about it. So each pod has a second container that polls it (`members`). The one beside the lowest member that is up
-//! acts: it adds a running pod that is no member, and removes a member whose pod is no longer wanted. It uses the same
-//! operations as an operator, with all their checks. `pre-stop` is for the node's `preStop` hook.
+//! The StatefulSet's `replicas` is the desired member count, but Kubernetes does not notify pods of it, so each pod has
+//! a sidecar that polls it (`members`). The sidecar of the lowest live member adds running pods that are not members,
+//! and removes members whose pods were scaled away. It uses the same operations and checks as an operator. `pre-stop`
+//! is the node's `preStop` hook.
 
 mod api;
 mod plan;
@@ -138,7 +138,7 @@ impl Pod {
         })
     }
 
-    /// How many pods there should be.
+    /// The desired number of pods.
     async fn replicas(&self, names: &Names) -> Result<u64, Error> {
         Api::in_cluster()?
             .replicas(&self.namespace, &names.set)

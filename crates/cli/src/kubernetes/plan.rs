@@ -16,11 +16,11 @@ pub(super) struct Names {
 /// One operation.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Expect a member at this address.
+    /// Add a member at this address.
     Add(String),
-    /// Take the member at this address out.
+    /// Remove the member at this address.
     Remove(String),
-    /// The pod at this address was expected, and is not wanted any more.
+    /// Cancel the addition of this address, because its pod was scaled away.
     Cancel(String),
 }
 
@@ -66,8 +66,8 @@ fn ordinals<'a>(
         .filter_map(|member| names.ordinal(&member.peer_address))
 }
 
-/// Whether this pod is the one that acts: that of the lowest member that is up. Two that act at once do no harm, as
-/// each operation fails if the members have changed since they were read.
+/// Whether this pod makes the changes, as the lowest live member. Two concurrent coordinators do no harm, because each
+/// operation fails if the members have changed since they were read.
 pub(super) fn acts(status: &Status, names: &Names) -> bool {
     ordinals(status, names, Member::is_up).min() == Some(names.own)
 }
@@ -126,7 +126,7 @@ mod tests {
     const THREE: &[(u64, &str)] = &[(0, "self"), (1, "up"), (2, "up")];
 
     #[test]
-    fn a_pod_has_a_name_that_ends_in_its_ordinal() {
+    fn pod_name_must_end_in_ordinal() {
         let names = Names::new("a-b-12", "s", "n", "d", 1).unwrap();
         assert_eq!((names.set.as_str(), names.own), ("a-b", 12));
         assert_eq!(names.address(3), "a-b-3.s.n.svc.d:1");
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_member_that_is_up_acts() {
+    fn lowest_live_member_is_coordinator() {
         let none = Value::Null;
         assert!(acts(&status(THREE, none.clone()), &names(0)));
         let second = status(&[(0, "up"), (1, "self")], none.clone());
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn members_follow_the_replicas_one_at_a_time() {
+    fn members_follow_replica_count_one_at_a_time() {
         let now = |members, wanted| step(&status(members, Value::Null), wanted, &names(0));
         assert_eq!(now(THREE, 3), None);
         assert_eq!(now(THREE, 0), None, "put away");
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_waited_for_unless_nobody_is_to_come() {
+    fn pending_change_is_awaited_unless_its_pod_was_scaled_away() {
         let change = |kind: &str, ordinal, node: Value| {
             let address = names(0).address(ordinal);
             status(
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operators_own_members_are_left_alone() {
+    fn members_outside_statefulset_are_ignored() {
         let mut with_stranger = status(THREE, Value::Null);
         with_stranger.members.push(Member {
             peer_address: "10.0.0.9:7100".to_owned(),

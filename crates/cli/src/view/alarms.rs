@@ -1,4 +1,4 @@
-//! `levada alarms`: which are on, and why; and those that every queue should have.
+//! `levada alarms`: shows alarm states, and creates the recommended queue alarms.
 
 use clap::Subcommand;
 use levada_admin_model::alarms::{AlarmDetails, AlarmList, CreatedAlarms};
@@ -124,7 +124,7 @@ mod tests {
     use crate::document::parse;
 
     #[test]
-    fn alarms_read_as_a_table() {
+    fn alarms_are_formatted_as_table() {
         let document = json!({ "at_ms": 20_000, "alarms": [
             { "name": "orders-wait", "state": "ALARM", "since_ms": 2_000, "reason": "too old\u{1b}" },
         ]});

@@ -1,4 +1,4 @@
-//! `levada firehose`: delivery streams, what waits in them, and why.
+//! `levada firehose`: inspects delivery streams, their backlogs and errors.
 
 use clap::Subcommand;
 use levada_admin_model::firehose::{
@@ -104,7 +104,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
     Ok(print(&out)?)
 }
 
-/// One delivery stream in words.
+/// Formats the details of one delivery stream.
 fn page(document: &DeliveryStreamDetails) -> String {
     let mut out = format!(
         "{}, a delivery stream of account {} in {}, delivers to {}\n",
@@ -147,7 +147,7 @@ fn last_error(stream: &DeliveryStream, now_ms: u64) -> Option<String> {
     Some(format!("{}: {message}", ago(now_ms, error.at_ms)))
 }
 
-/// Where a record would go, in words.
+/// Formats the preview of a record's delivery.
 fn preview(document: &Preview) -> String {
     let mut out = String::new();
     let mut say = |line: String| out.push_str(&(line + "\n"));
@@ -200,8 +200,8 @@ mod tests {
     use crate::document::parse;
 
     #[test]
-    fn a_delivery_stream_says_what_waits() {
-        let shown = |waiting: u32, oldest_age_ms: Option<u32>| {
+    fn delivery_stream_details_show_backlog() {
+        let last_line = |waiting: u32, oldest_age_ms: Option<u32>| {
             let document = json!({
                 "name": "clicks", "account": "0", "region": "r", "destination": "s3://logs", "waiting": waiting,
                 "oldest_age_ms": oldest_age_ms, "leaves_at_bytes": 1024, "leaves_after_ms": 61_000,
@@ -213,15 +213,15 @@ mod tests {
                 .to_owned()
         };
         let leave = "the buffer is flushed at 1024 B or after 61 s";
-        assert_eq!(shown(0, None), format!("0 records waiting; {leave}"));
+        assert_eq!(last_line(0, None), format!("0 records waiting; {leave}"));
         assert_eq!(
-            shown(2, Some(20_000)),
+            last_line(2, Some(20_000)),
             format!("2 records waiting, the oldest for 20 s; {leave}")
         );
     }
 
     #[test]
-    fn delivery_streams_read_as_a_table() {
+    fn delivery_streams_are_formatted_as_table() {
         let document = json!({ "at_ms": 20_000, "streams": [
             { "name": "clicks", "destination": "s3://logs", "waiting": 3, "oldest_age_ms": 61_000, "refusal": { "at_ms": 2_000, "why": "no bucket\u{1b}" } },
             { "name": "views", "destination": "https://a", "waiting": null, "oldest_age_ms": null, "refusal": null },

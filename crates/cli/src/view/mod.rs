@@ -1,5 +1,5 @@
-//! `levada queues`, `levada streams`, `levada topics`, `levada firehose` and `levada outbox`: show people what users have stored. They
-//! change nothing, but for `levada queues release`, `levada firehose flush` and `levada firehose replay`.
+//! The commands that inspect resources, such as `levada queues`, `levada streams` and `levada topics`, and their shared
+//! formatting.
 
 pub(crate) mod alarms;
 pub(crate) mod endpoints;
@@ -34,7 +34,7 @@ use crate::words::{in_words, one_line};
 
 /// Characters of an attribute, a tag or a filter in the output for people.
 pub(crate) const VALUE_CHARS_MAX: usize = 200;
-/// The figure of a partition whose leader has not answered.
+/// Printed instead of a count if a partition's leader did not respond.
 const UNKNOWN: &str = "?";
 /// The explanation of [`UNKNOWN`] below a table.
 const UNKNOWN_MEANS: &str =
@@ -74,7 +74,7 @@ impl Of {
         )?)
     }
 
-    /// Asks the node about what the account has.
+    /// Calls an admin operation for the selected account and region.
     pub(crate) async fn ask(&self, name: &str, more: Value) -> Result<Value, Error> {
         let client = self.client().await?;
         let credentials = client.credentials().await?.unwrap_or_default();
@@ -90,7 +90,7 @@ impl Of {
         Ok(client.admin(name, &question).await?)
     }
 
-    /// An answer with all pages of its list, which is the member `key`.
+    /// Fetches all pages of a response, and concatenates their lists in the field `key`.
     pub(crate) async fn pages(&self, name: &str, key: &str, more: &Value) -> Result<Value, Error> {
         let (mut page, mut all) = (Page::default(), Vec::new());
         let mut request = more.as_object().cloned().unwrap_or_default();
@@ -108,7 +108,7 @@ impl Of {
         Ok(page.content.into())
     }
 
-    /// All things of a kind: by the name of the question, and of the list in its answer.
+    /// Lists all resources of a kind. The kind names both the operation and the list in its response.
     pub(crate) async fn list<T: DeserializeOwned>(
         &self,
         (name, key): (&str, &str),
@@ -118,7 +118,7 @@ impl Of {
         self.shown_list(&document, (key, None), table).await
     }
 
-    /// One thing by its name.
+    /// Fetches one resource by name.
     pub(crate) async fn show<T: DeserializeOwned>(
         &self,
         question: &str,
@@ -129,7 +129,8 @@ impl Of {
         shown(&self.at, &document, page)
     }
 
-    /// A list as JSON or in words. For an empty one a hint to other regions and accounts goes to the standard error.
+    /// Formats a list as JSON or text. If it is empty, prints a hint about other regions and accounts to standard
+    /// error.
     pub(crate) async fn shown_list<T: DeserializeOwned>(
         &self,
         document: &Value,
@@ -147,20 +148,20 @@ impl Of {
     }
 }
 
-/// A document as JSON or in words.
+/// Formats a document as JSON or text.
 pub(crate) fn shown<T: DeserializeOwned>(
     at: &At,
     document: &Value,
-    in_words: impl Fn(&T) -> String,
+    to_text: impl Fn(&T) -> String,
 ) -> Result<String, Error> {
     Ok(if at.json {
         format!("{document:#}\n")
     } else {
-        in_words(&parse(document)?)
+        to_text(&parse(document)?)
     })
 }
 
-/// A figure, or [`UNKNOWN`].
+/// Formats a count, or [`UNKNOWN`].
 pub(crate) fn figure(value: Option<u64>) -> String {
     value.map_or_else(|| UNKNOWN.to_owned(), |value| value.to_string())
 }
@@ -170,7 +171,7 @@ pub(crate) fn age(ms: Option<u64>) -> String {
     or_dash(ms.map(in_words))
 }
 
-/// How long before the answer something happened. The two times may be of different nodes' clocks.
+/// How long before the response an event happened. The two times may come from different nodes' clocks.
 pub(crate) fn ago(now_ms: u64, at_ms: u64) -> String {
     format!("{} ago", in_words(now_ms.saturating_sub(at_ms)))
 }
@@ -202,7 +203,7 @@ fn write_values(
     }
 }
 
-/// A table with its heads, a row for each of a document's list.
+/// Formats a table with a header and one row per item.
 pub(crate) fn table_of<T, const N: usize>(
     columns: [&str; N],
     things: &[T],
@@ -223,7 +224,7 @@ fn explain_unknown(out: &mut String, rows: &[Vec<String>]) {
     }
 }
 
-/// The heads of a table.
+/// The header row of a table.
 fn heads<const N: usize>(of: [&str; N]) -> Vec<String> {
     of.map(str::to_owned).to_vec()
 }

@@ -1,4 +1,4 @@
-//! `levada outbox`: mails, text messages and pushes that did not leave the broker, as their recipients would see them.
+//! `levada outbox`: shows unsent email, SMS and push messages as their recipients would see them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -18,7 +18,7 @@ use crate::words::{one_line, printable};
 
 /// Characters of an address or a subject in a table.
 const CELL_CHARS_MAX: usize = 60;
-/// How often `follow` asks for new entries.
+/// How often `follow` polls for new entries.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// How much later than its own time an entry may appear, in milliseconds, as the nodes' clocks differ.
 const LATE_MAX_MS: u64 = 60_000;
@@ -146,12 +146,12 @@ async fn new_entries(at: &At, seen: &mut Seen) -> Result<Vec<Value>, Error> {
     let mut new = Vec::new();
     for id in seen.clone().add(&listed) {
         match entry(at, Some(&id)).await {
-            // The entry was deleted already, to make room for others.
+            // The entry has already been evicted.
             Err(Error::Message(_)) => {}
             found => new.push(found?),
         }
     }
-    // Only now, so that after an error the same entries are read again.
+    // Mark entries as seen only now, so that they are read again after an error.
     seen.add(&listed);
     Ok(new)
 }
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn the_outbox_reads_as_a_table() {
+    fn outbox_is_formatted_as_table() {
         let mut sms = entry();
         sms["subject"] = Value::Null;
         sms["beginning"] = json!("x".repeat(100));
@@ -292,7 +292,7 @@ not sent: no mail server
     }
 
     #[test]
-    fn a_link_stands_on_a_line_of_its_own() {
+    fn confirmation_link_is_on_its_own_line() {
         let mut mail = entry();
         mail["now_ms"] = json!(100_000);
         mail["text"] = json!("visit\nhttp://a/?b\n\nbye\n");
@@ -319,7 +319,7 @@ bye
     }
 
     #[test]
-    fn a_follower_sees_each_once_and_the_late_too() {
+    fn follow_reports_each_entry_once_including_late_ones() {
         let listed = |at_ms: u64, ids: &[&str]| {
             let entries: Vec<Value> = ids.iter().map(|id| json!({ "id": id })).collect();
             json!({ "at_ms": at_ms, "entries": entries })
@@ -327,7 +327,7 @@ bye
         let mut seen = Seen::default();
         assert_eq!(seen.add(&parse(&listed(100_000, &["a"])).unwrap()), ["a"]);
         assert_eq!(seen.since_ms, 100_000 - LATE_MAX_MS);
-        // One whose time is before that of an entry that was seen.
+        // A late entry, whose time precedes that of an entry already seen.
         assert_eq!(
             seen.add(&parse(&listed(101_000, &["late", "a", "b"])).unwrap()),
             ["late", "b"]

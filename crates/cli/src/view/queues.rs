@@ -1,4 +1,4 @@
-//! `levada queues`: what waits in which queue, for how long, and which messages those are.
+//! `levada queues`: shows queues, their backlogs and their messages.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -211,7 +211,7 @@ async fn all(of: &Of, prefix: Option<&str>, rates: bool) -> Result<Value, Error>
     Ok(json!(listing))
 }
 
-/// How many messages came between two samples, and how many left.
+/// The number of messages added and removed between two samples.
 fn rates_between(before: &Counts, now: &Counts) -> Option<(u64, u64)> {
     // Less than before: the queue was deleted and created again.
     let added = now.accepted?.checked_sub(before.accepted?)?;
@@ -450,7 +450,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queues_read_as_a_table() {
+    fn queues_are_formatted_as_table() {
         let document = json!({ "queues": [
             { "name": "orders", "waiting": 1200, "in_flight": 3, "delayed": 0, "oldest_age_ms": 61_000, "taken": 9,
               "dead_letters": { "queue": "dead", "exists": true, "messages": 7 } },
@@ -478,7 +478,7 @@ q      0        0          0        -       2.3   1234   -                  -
     }
 
     #[test]
-    fn two_looks_tell_what_came_and_what_left() {
+    fn rates_are_computed_from_two_samples() {
         let look = |taken: u64, waiting: u64| Counts {
             accepted: Some(taken),
             waiting: Some(waiting),
@@ -498,7 +498,7 @@ q      0        0          0        -       2.3   1234   -                  -
     }
 
     #[test]
-    fn a_message_is_told_in_words() {
+    fn message_is_formatted_as_text() {
         let document = json!({
             "queue": "orders", "at_ms": 100_000, "more": true, "after": "3:8", "silent_partitions": [4],
             "messages": [
@@ -531,7 +531,7 @@ More messages are available; continue with --after 3:8
     }
 
     #[test]
-    fn a_queue_reads_as_a_page() {
+    fn queue_details_are_formatted_as_text() {
         let document = json!({
             "name": "orders", "fifo": false, "account": "000000000000", "region": "us-east-1", "at_ms": 100_000,
             "created_at_ms": 0, "modified_at_ms": 90_000, "waiting": 2, "in_flight": 1, "delayed": 0, "oldest_age_ms": 5_000,

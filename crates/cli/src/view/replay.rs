@@ -1,7 +1,7 @@
-//! `levada firehose replay`: puts records again into a delivery stream that could not be delivered.
+//! `levada firehose replay`: resubmits a delivery stream's failed records.
 //!
-//! An object of failures is deleted when all of its records are taken. If the command ends before that, another run puts
-//! the records of one object a second time.
+//! An error object is deleted once all of its records are accepted. If the command stops before that, the next run
+//! resubmits that object's records again.
 
 use std::collections::VecDeque;
 
@@ -15,13 +15,13 @@ use crate::document::parse;
 use crate::error::Error;
 use crate::s3::Bucket;
 
-/// Records of one request, and bytes of them in base64.
+/// Maximum records per request, and their size in Base64.
 const RECORDS_MAX: usize = 500;
 const BYTES_MAX: usize = 4 << 20;
-/// Requests in a row by which no record of an object was taken.
+/// Maximum consecutive requests in which no record of an object is accepted.
 const REFUSED_MAX: u32 = 8;
 
-/// What the kinds of failures have in the keys of their objects.
+/// The marker that the keys of all error objects contain.
 const FAILED: &str = "-failed";
 
 /// Fields of an object's name after the stream's name: the version, six of the time and five of the UUID.
@@ -47,14 +47,14 @@ struct RecordResult {
     record_id: Option<String>,
 }
 
-/// What was put again.
+/// Counts of the replayed objects and records.
 #[derive(Default)]
 pub(super) struct Replayed {
     pub(super) objects: u64,
     pub(super) records: u64,
 }
 
-/// Puts again what has failed of a delivery stream.
+/// Resubmits the failed records of a delivery stream.
 pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
     let document = of.ask("firehose/show", json!({ "name": name })).await?;
     let Location {
@@ -62,7 +62,7 @@ pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
         prefix,
         is_built_in,
     } = parse::<DeliveryStreamDetails>(&document)?.error_output;
-    // The store lists whole parts of names.
+    // The store lists only by whole path components.
     let whole = prefix.rsplit_once('/').map_or("", |(whole, _)| whole);
     let (client, url) = (of.client().await?, format!("s3://{bucket}/{whole}"));
     let bucket = if is_built_in {
@@ -117,7 +117,7 @@ fn is_of(key: &str, prefix: &str, name: &str) -> bool {
         && version.is_some_and(|rest| rest.split('-').count() == NAME_FIELDS)
 }
 
-/// Puts records until each is taken.
+/// Puts records, and retries until all are accepted.
 async fn put(client: &Client, name: &str, mut left: VecDeque<String>) -> Result<(), Error> {
     let mut refused = 0;
     while !left.is_empty() {
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_failures_of_the_delivery_stream_are_put_again() {
+    fn only_error_objects_of_delivery_stream_are_replayed() {
         for (key, wanted) in [
             (
                 "e/processing-failed/2026/12/24/03/clicks-1-2026-12-24-03-40-59-29e38c53",

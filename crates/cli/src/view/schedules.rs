@@ -142,7 +142,7 @@ impl Selection {
         Ok((checked_name(group)?, checked_name(name)?))
     }
 
-    /// Like [`Self::parts`], and checks that an ARN is in the selected account and region.
+    /// Like [`Self::group_and_name`], and checks that an ARN is in the selected account and region.
     async fn resolve(&self) -> Result<(&str, &str), Error> {
         let (group, name) = self.parts()?;
         let request = json!({ "name": name, "group": group });

@@ -1,4 +1,4 @@
-//! `levada streams`: streams, their shards and what is kept in each, and the records themselves.
+//! `levada streams`: shows streams, their shards and their records.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -22,7 +22,7 @@ use crate::document::parse;
 use crate::error::Error;
 use crate::words::{bytes_in_words, in_words, one_line, print, printable};
 
-/// The most records that one command shows. AWS returns no more of a shard at once, either.
+/// Maximum records that one command shows, which is also AWS's limit per request.
 const RECORDS_MAX: u64 = 10_000;
 /// Characters of a record in the output for people.
 const DATA_CHARS_MAX: usize = 2_000;
@@ -371,7 +371,7 @@ async fn peek(
             .await?;
         let mut iterator = parse::<IteratorResponse>(&response)?.shard_iterator;
         let mut of_shard = 0;
-        // Several calls may be needed: an answer has 10 MiB at most.
+        // Several requests may be needed, because a response has at most 10 MiB.
         while of_shard < count && iterator.is_some() {
             let request = json!({ "ShardIterator": iterator, "Limit": count - of_shard });
             let response = client
@@ -449,7 +449,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_read_as_a_table() {
+    fn streams_are_formatted_as_table() {
         let document = json!({ "streams": [{ "name": "orders", "status": "ACTIVE", "on_demand": true, "open_shards": 4,
             "closed_shards": 0, "consumer_count": 1, "queue_count": 2, "retention_hours": 24 }]});
         let expected = "\
@@ -460,7 +460,7 @@ orders  ACTIVE  on demand  4            0       1          2       24 h
     }
 
     #[test]
-    fn a_stream_reads_as_a_page() {
+    fn stream_details_are_formatted_as_text() {
         let shard = |shard: &str, open, records: Value, parents: &[&str]| {
             json!({ "shard": shard, "open": open, "partition": 3, "records": records, "bytes_about": records,
                 "newest_age_ms": null, "first_hash": "0", "last_hash": "9", "parents": parents })
@@ -489,7 +489,7 @@ s-1    open    3          7        7 B   -       0 - 9      s-0
     }
 
     #[test]
-    fn data_is_text_where_it_is_one() {
+    fn utf8_data_is_shown_as_text() {
         let record = |data: &[u8]| {
             json!({ "SequenceNumber": "49", "PartitionKey": "k", "Data": BASE64_STANDARD.encode(data),
                 "ApproximateArrivalTimestamp": 1_700_000_000.123 })

@@ -1,4 +1,4 @@
-//! `levada topics`: topics, who has subscribed to them, and what waits for each subscription.
+//! `levada topics`: shows topics, their subscriptions and the backlog of each.
 
 use std::fmt::Write as _;
 
@@ -156,7 +156,7 @@ mod tests {
     use crate::document::parse;
 
     #[test]
-    fn topics_read_as_a_table() {
+    fn topics_are_formatted_as_table() {
         let document = json!({ "topics": [{ "name": "orders.fifo", "fifo": true, "confirmed": 3, "pending": 1 }]});
         let expected = "\
 topic        type  subscriptions  pending
@@ -166,7 +166,7 @@ orders.fifo  FIFO  3              1
     }
 
     #[test]
-    fn a_topic_reads_as_a_page() {
+    fn topic_details_are_formatted_as_text() {
         let document = json!({
             "name": "orders", "fifo": false, "account": "000000000000", "region": "us-east-1", "at_ms": 100_000,
             "created_at_ms": 0, "confirmed": 2, "pending": 1, "deleted": 0, "attributes": { "DisplayName": "Orders" }, "tags": {},

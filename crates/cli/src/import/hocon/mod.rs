@@ -3,7 +3,7 @@
 //! line.
 //!
 //! `parse` makes a syntax tree, `resolve` evaluates it. Includes are listed for the caller and not followed. Work and
-//! depth are bounded, since substitutions in a few lines can ask for any amount.
+//! depth are bounded, since substitutions in a few lines can expand without limit.
 
 mod parse;
 mod resolve;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-/// What is wrong with a file, and where.
+/// An error with its line number.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("line {line}: {why}")]
 pub(super) struct Problem {

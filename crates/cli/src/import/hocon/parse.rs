@@ -36,7 +36,7 @@ pub(super) enum Piece {
         text: String,
         is_quoted: bool,
     },
-    /// White space between two others.
+    /// White space between two pieces.
     Blank(String),
     Substitution(Substitution),
     List(Vec<Vec<Layer>>),
@@ -136,7 +136,7 @@ impl Parser<'_> {
     fn take_if(&mut self, text: &str) -> bool {
         let comes = self.rest.starts_with(text);
         if comes {
-            // None of them ends a line.
+            // The matched text never contains a newline.
             self.rest = &self.rest[text.len()..];
         }
         comes
@@ -496,7 +496,7 @@ impl Parser<'_> {
         })
     }
 
-    /// Parses the four hexadecimal digits behind `\u`.
+    /// Parses the four hexadecimal digits after `\u`.
     fn unit(&mut self, line: usize) -> Result<u16, Problem> {
         let digits = self
             .rest

@@ -11,7 +11,7 @@ use super::{Found, Members, Problem, Value, problem};
 
 /// The deepest recursion: nested objects, and substitutions that lead to others.
 const DEPTH_MAX: usize = 100;
-/// The most values that are evaluated in all. Each 64 bytes of text count as another one.
+/// Maximum number of evaluated values. Every 64 bytes of text count as one more value.
 const WORK_MAX: usize = 512 * 1024;
 const TEXT_BYTES: usize = 64;
 
@@ -106,7 +106,7 @@ impl<'a> Resolver<'a> {
         Ok(found)
     }
 
-    /// Combines assignments, from the last to the first: objects are merged, up to the first value that is none.
+    /// Combines assignments from last to first, merging objects until a non-object value is reached.
     fn shape(&mut self, mut given: Vec<Given<'a>>) -> Result<Shape<'a>, Problem> {
         let is_open = |one: &Given<'_>| matches!(one, Given::Written(layer) if self.open.contains(&layer.number));
         let end = given.iter().position(is_open).unwrap_or(given.len());
@@ -295,7 +295,7 @@ impl<'a> Resolver<'a> {
     }
 }
 
-/// The number of values in a value, with itself.
+/// The number of values in a value, including itself.
 fn size(found: &Found) -> usize {
     1 + match &found.value {
         Value::Null | Value::Text(_) => 0,

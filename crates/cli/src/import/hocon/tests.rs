@@ -1,4 +1,4 @@
-//! Files and their values as JSON; and any text gets an answer in bounded time, or an error with a line of it.
+//! Tests of the HOCON parser: values as JSON, error lines, and bounded work on any input.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -45,7 +45,7 @@ fn refused(text: &str, line: usize, word: &str) {
 }
 
 #[test]
-fn objects_are_written_in_many_ways() {
+fn all_object_syntaxes_are_parsed() {
     let expected = json!({"a": {"b": "1", "c d": "x y"}});
     for text in [
         "a { b = 1, \"c d\" = \"x y\" }",
@@ -60,7 +60,7 @@ fn objects_are_written_in_many_ways() {
 }
 
 #[test]
-fn texts_keep_what_is_in_them() {
+fn string_content_is_preserved() {
     check(
         "url = http\"://\"x, dots = a.b-c/d, e = \"\\u00fc\\n\\uD83D\\uDE00\", t = \"\"\"a\"b\n\\\"\"\"\", n = null, empty = \"\"",
         json!({"url": "http://x", "dots": "a.b-c/d", "e": "ü\n😀", "t": "a\"b\n\\\"", "n": null, "empty": ""}),
@@ -72,7 +72,7 @@ fn texts_keep_what_is_in_them() {
 }
 
 #[test]
-fn substitutions_find_the_file_and_then_the_environment() {
+fn substitutions_use_file_before_environment() {
     check(
         "a = 1, a = 2, b = ${a}s, c = ${HOME_REGION}, d = ${?NONE}, e = x${?NONE}y",
         json!({"a": "2", "b": "2s", "c": "eu-west-1", "e": "xy"}),
@@ -84,7 +84,7 @@ fn substitutions_find_the_file_and_then_the_environment() {
 }
 
 #[test]
-fn a_key_that_names_itself_finds_what_it_was_before() {
+fn self_reference_resolves_to_previous_value() {
     check(
         "p = a, p = ${p}\":b\", l = [1], l += 2, l += 3, m += 4, o { x = 1 }, o = ${o} { y = 2 }",
         json!({"p": "a:b", "l": ["1", "2", "3"], "m": ["4"], "o": {"x": "1", "y": "2"}}),
@@ -93,7 +93,7 @@ fn a_key_that_names_itself_finds_what_it_was_before() {
 }
 
 #[test]
-fn what_is_wrong_is_said_with_its_line() {
+fn errors_include_line_number() {
     refused("a = 1\nb {\n c = 2\n", 2, "never closed");
     refused("a = 1\n}", 2, "without a matching");
     refused("a = 1\n\nb = \"x\ny\"", 3, "unterminated string");
@@ -124,7 +124,7 @@ fn includes_are_listed_and_may_be_keys() {
 }
 
 #[test]
-fn a_few_lines_cannot_ask_for_everything() {
+fn exponential_expansion_is_rejected() {
     let doubled: String = (0..40)
         .map(|n| format!("a{} = ${{a{n}}}${{a{n}}}\n", n + 1))
         .collect();
@@ -172,7 +172,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, rng_seed: RngSeed::Fixed(9324), ..ProptestConfig::default() })]
 
     #[test]
-    fn json_means_itself_and_so_do_dotted_keys(tree in trees()) {
+    fn json_and_dotted_keys_round_trip(tree in trees()) {
         prop_assert_eq!(meaning(&tree.to_string()), Ok(tree.clone()));
         let mut lines = String::new();
         dotted(&tree, "", &mut lines);
@@ -180,7 +180,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_has_an_answer(text in "([ab.,={}\\[\\]\"\n ]|\\$\\{|\\+=|//|include |\\PC){0,40}") {
+    fn arbitrary_text_parses_or_fails_cleanly(text in "([ab.,={}\\[\\]\"\n ]|\\$\\{|\\+=|//|include |\\PC){0,40}") {
         if let Err(problem) = meaning(&text) {
             prop_assert!(problem.line >= 1 && problem.line <= text.matches('\n').count() + 1);
         }

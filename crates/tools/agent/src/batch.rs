@@ -14,11 +14,11 @@ pub(crate) struct Record {
     pub(crate) data: Vec<u8>,
     /// The partition key, or the message group.
     pub(crate) key: Option<String>,
-    /// The same each time that this record is sent, so that a FIFO queue drops repetitions.
+    /// Stable across retries, so that a FIFO queue drops duplicates.
     pub(crate) deduplication_id: Option<String>,
 }
 
-/// Records, in their order.
+/// An ordered batch of records.
 #[derive(Debug)]
 pub(crate) struct Batch {
     bounds: BufferBounds,
@@ -31,7 +31,7 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// An empty one.
+    /// Creates an empty batch.
     pub(crate) fn new(bounds: BufferBounds) -> Self {
         Self {
             bounds,
@@ -43,7 +43,7 @@ impl Batch {
         }
     }
 
-    /// Adds a record if there is room for it. An empty batch has room for any.
+    /// Adds a record if it fits. An empty batch accepts a record of any size.
     pub(crate) fn add(&mut self, record: Record, now: Instant) -> Result<(), Record> {
         let bytes = record.data.len();
         let has_room = self.records.len() < self.bounds.records
@@ -59,7 +59,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Everything before `end` in that file is in this batch, or makes no record.
+    /// Records that the file's bytes before `end` are in this batch or produce no record.
     pub(crate) fn set_end(&mut self, source: SourceKey, end: u64) {
         self.ends.insert(source, end);
     }
@@ -74,7 +74,7 @@ impl Batch {
         &self.ends
     }
 
-    /// Whether no further record is taken.
+    /// Whether the batch accepts no more records.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full
     }
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_hold_and_an_empty_batch_takes_any() {
+    fn limits_are_enforced_except_for_first_record() {
         let bounds = BufferBounds {
             records: 3,
             bytes: 10,

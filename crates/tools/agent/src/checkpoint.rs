@@ -1,13 +1,13 @@
-//! The checkpoint of a flow on disk: up to where each file was sent and acknowledged.
+//! A flow's checkpoint on disk: the offset up to which each file was sent and acknowledged.
 //!
 //! ```text
 //! levada-agent-checkpoint 1 5f0c2a91      version of the format, CRC-32C of the rest
 //! {"flow":"...","files":[...]}            JSON
 //! ```
 //!
-//! A new checkpoint is written beside the old one, synced and renamed over it, and the directory is synced: after any
-//! crash there is the old one or the new one. A damaged one is an error. If it counted as missing, the flow would begin
-//! anew, and send everything again or skip what is there.
+//! A new checkpoint is written to a temporary file, synced and renamed over the old one, and the directory is synced,
+//! so a crash leaves either the old or the new one. A damaged checkpoint is an error: treating it as missing would
+//! restart the flow and resend or skip records.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -25,13 +25,13 @@ const VERSION: u32 = 1;
 /// The saved state of a flow.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Checkpoint {
-    /// The flow, for people.
+    /// The flow's human-readable title.
     pub(crate) flow: String,
     /// Its files.
     pub(crate) files: Vec<FilePosition>,
 }
 
-/// Up to where one file was acknowledged.
+/// The acknowledged offset of one file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct FilePosition {
     /// The path at which the flow found the file. It may have been renamed since.
@@ -58,10 +58,10 @@ pub enum CheckpointError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         error: io::Error,
     },
-    /// The file is not as it was written.
+    /// The file is corrupt.
     #[error(
         "checkpoint file {path} is damaged: {why}; restore it from a backup, or remove it to \
          restart from the flow's `start` position"
@@ -72,7 +72,7 @@ pub enum CheckpointError {
         /// What is wrong.
         why: String,
     },
-    /// A later version has written the file.
+    /// A newer agent wrote the file.
     #[error(
         "checkpoint file {path} has format version {version}, but this agent supports only \
          version {VERSION}; upgrade to a newer agent"
@@ -92,7 +92,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// `name` is the flow's.
+    /// Creates the store of the flow `name`.
     pub(crate) fn new(directory: &Path, name: &str) -> Self {
         Self {
             path: directory.join(format!("{name}.checkpoint")),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_saved_last_is_loaded() {
+    fn load_returns_last_saved_checkpoint() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::new(directory.path(), "one");
         assert!(store.load().unwrap().is_none());
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_a_later_version_is_said_to_be_that() {
+    fn newer_format_version_is_reported() {
         let store = Store::new(Path::new("/nowhere"), "one");
         let text = format!("{MAGIC} 2 00000000\n{{}}\n");
         let error = store.decode(text.as_bytes()).unwrap_err().to_string();
@@ -229,7 +229,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_is_read_as_it_was_written(
+        fn checkpoint_round_trips(
             files in prop::collection::vec(("[a-zé/ \\n\"]{0,20}", any::<u64>(), any::<bool>()), 0..5)
         ) {
             let files = files.iter().map(|(path, offset, waits)| position(path, *offset, *waits));
@@ -239,7 +239,7 @@ mod tests {
         }
 
         #[test]
-        fn a_changed_or_missing_byte_is_found(at in 0_usize..200, bit in 0_u8..7, is_cut in any::<bool>()) {
+        fn corruption_and_truncation_are_detected(at in 0_usize..200, bit in 0_u8..7, is_cut in any::<bool>()) {
             let mut bytes = encode(&checkpoint()).unwrap();
             let at = at % bytes.len();
             if is_cut { bytes.truncate(at) } else { bytes[at] ^= 1 << bit }

@@ -34,7 +34,7 @@ struct Filled {
 }
 
 impl Flow {
-    /// Runs until the agent stops. Then one last batch of what is there is sent, if there is time.
+    /// Runs until the agent stops, then sends one final batch if time allows.
     pub(crate) async fn run(mut self) -> Result<(), FlowError> {
         let (mut tailer, mut batch) = (self.tailer, Batch::new(self.bounds));
         loop {
@@ -48,7 +48,7 @@ impl Flow {
             let is_due =
                 is_stopping || batch.is_full() || batch.due().is_some_and(|due| now >= due);
             if batch.records().is_empty() {
-                // Bytes that make no record are done, too.
+                // Bytes that produce no record are committed too.
                 tailer.commit(batch.ends());
                 batch = Batch::new(self.bounds);
             } else if is_due {

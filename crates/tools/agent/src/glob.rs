@@ -15,7 +15,7 @@ use crate::limits::{FILES_MAX, GLOB_BRACES_MAX, GLOB_DEPTH_MAX};
 #[derive(Clone, Debug)]
 pub(crate) struct Glob {
     text: String,
-    /// The patterns that the choices in braces make.
+    /// The patterns that result from brace expansion.
     alternatives: Vec<Vec<Component>>,
 }
 
@@ -111,7 +111,7 @@ fn walk(
                 Ok(names) => {
                     for name in names.iter().filter(|name| !name.starts_with('.')) {
                         let path = directory.join(name);
-                        // Not through symbolic links, which may lead in a circle.
+                        // Do not follow symbolic links, which may form a cycle.
                         if fs::symlink_metadata(&path).is_ok_and(|metadata| metadata.is_dir()) {
                             walk(&path, components, depth + 1, found, problem);
                         }
@@ -246,7 +246,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_pattern_says_what_a_regular_expression_says(pattern in "[ab*?]{0,8}", name in "[ab]{0,10}") {
+        fn glob_matches_like_equivalent_regex(pattern in "[ab*?]{0,8}", name in "[ab]{0,10}") {
             let expression = pattern.replace('*', ".*").replace('?', ".");
             let expression = regex::Regex::new(&format!("^{expression}$")).unwrap();
             prop_assert_eq!(fits(&pattern, &name), expression.is_match(&name));
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_found_and_what_is_no_file_is_not() {
+    fn find_returns_only_regular_files() {
         let root = tempfile::tempdir().unwrap();
         for path in ["a/x.log", "a/b/y.log", "c/z.txt", "a/.hidden.log"] {
             let path = root.path().join(path);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pattern_is_told() {
+    fn invalid_patterns_are_rejected() {
         for (pattern, why) in [
             ("/var/log/", "directory"),
             ("/var/log/**", "directory"),

@@ -42,7 +42,7 @@ pub(crate) struct HeadSum {
 }
 
 impl HeadSum {
-    /// Of the first bytes.
+    /// Computes the checksum of a file's first bytes.
     pub(crate) fn of(head: &[u8]) -> Self {
         Self {
             bytes: u32::try_from(head.len()).unwrap_or(u32::MAX),
@@ -67,7 +67,7 @@ pub(crate) fn head(file: &File) -> io::Result<Vec<u8>> {
     Ok(buffer)
 }
 
-/// Fills a buffer from a position on, as far as the file goes.
+/// Reads from `offset` until the buffer is full or the file ends.
 pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < buffer.len() {
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_grew_fits_and_another_does_not() {
+    fn head_checksum_matches_grown_file_but_not_another() {
         let sum = HeadSum::of(b"2026-01-01 begin\n");
         assert!(sum.fits(b"2026-01-01 begin\n") && sum.fits(b"2026-01-01 begin\nmore"));
         assert!(!sum.fits(b"2026-01-02 begin\n") && !sum.fits(b"2026"));

@@ -23,7 +23,7 @@ use crate::send::Sender;
 use crate::status::Counters;
 use crate::tailer::Tailer;
 
-/// Why an agent can't start, or has ended.
+/// Why an agent failed to start, or stopped.
 #[derive(Debug, Error)]
 pub enum RunError {
     /// The state directory can't be used.
@@ -31,7 +31,7 @@ pub enum RunError {
     State {
         /// The directory, or its lock.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         error: io::Error,
     },
     /// Another agent uses the state directory.
@@ -43,13 +43,13 @@ pub enum RunError {
     /// See [`FlowError`].
     #[error(transparent)]
     Flow(#[from] FlowError),
-    /// A second signal came.
+    /// A second signal forced an immediate exit.
     #[error(
         "the agent was stopped before it had sent all records; it will send the rest when \
          restarted"
     )]
     Forced,
-    /// Signals can't be received.
+    /// The signal handlers could not be installed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -103,7 +103,7 @@ pub async fn run(config: Config) -> Result<(), RunError> {
     };
     let mut status = interval(limits::STATUS_EVERY);
     status.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // The first tick comes at once.
+    // The first tick completes immediately.
     status.tick().await;
     loop {
         tokio::select! {
@@ -147,7 +147,7 @@ fn lock(config: &Config) -> Result<File, RunError> {
     }
 }
 
-/// macOS refuses a higher limit of open files, whatever it names as the maximum (`OPEN_MAX`).
+/// macOS rejects a higher open file limit (`OPEN_MAX`), whatever hard limit it reports.
 const MACOS_OPEN_FILES_MAX: u64 = 10_240;
 
 /// Raises the limit of open files to the maximum: each followed file stays open.

@@ -1,7 +1,7 @@
-//! Tells by their names which files are one log and its rotations: `app.log`, `app.log.1`, `app.log-20260131`,
+//! Groups a log and its rotated files into a series by their names: `app.log`, `app.log.1`, `app.log-20260131`,
 //! `app.log.old`.
 //!
-//! The answer is a hint. A file counts as another one's successor only if a rename or a truncation was seen.
+//! The result is only a hint. A file counts as another's successor only if a rename or a truncation was observed.
 
 /// What separates a name from the number or date that a rotation adds.
 const SEPARATORS: &[char] = &['.', '-', '_', 'T', ':'];
@@ -35,7 +35,7 @@ pub(crate) fn is_compressed_name(name: &str) -> bool {
     COMPRESSED.iter().any(|ending| name.ends_with(ending))
 }
 
-/// Whether a file that begins so is compressed.
+/// Whether a file's first bytes are those of a compressed format.
 pub(crate) fn is_compressed_head(head: &[u8]) -> bool {
     COMPRESSED_HEADS.iter().any(|magic| head.starts_with(magic))
 }
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_rotation_adds_is_taken_off() {
+    fn rotation_suffixes_are_removed() {
         for name in [
             "app.log",
             "app.log.1",
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn compressed_files_are_known_by_name_and_by_head() {
+    fn compressed_files_are_detected_by_name_and_magic_bytes() {
         assert!(is_compressed_name("app.log.2.gz") && !is_compressed_name("app.log"));
         assert!(is_compressed_head(b"\x1f\x8b\x08\x00") && !is_compressed_head(b"2026"));
     }

@@ -66,7 +66,8 @@ impl Splitter {
         }
     }
 
-    /// The first record when nothing follows. An incomplete last line belongs to it, unless that begins another record.
+    /// The first record at the end of the input. An incomplete last line belongs to it, unless that line starts another
+    /// record.
     fn last(&self, bytes: &[u8], whole: usize) -> Cut {
         let begins_another = self.start.as_ref().is_some_and(|start| {
             whole > 0 && whole < bytes.len() && start.is_match(&bytes[whole..])
@@ -127,7 +128,7 @@ fn piece(bytes: &[u8], len_max: usize) -> Cut {
     }
 }
 
-/// Without the end of the last line.
+/// Removes the final line ending.
 fn trimmed(line: &[u8]) -> &[u8] {
     match line.strip_suffix(b"\n") {
         Some(line) => line.strip_suffix(b"\r").unwrap_or(line),
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_a_record_and_a_torn_one_waits() {
+    fn each_line_is_a_record_and_partial_line_waits() {
         let lines = splitter(None, 100);
         assert_eq!(all(&lines, "a\r\n\nb", Ending::Open), ["a", ""]);
         assert_eq!(all(&lines, "a\n\nb", Ending::Lines), ["a", ""]);
@@ -167,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_lines_goes_to_the_next_that_begins_one() {
+    fn multiline_record_ends_at_next_start_line() {
         let records = splitter(Some(r"^\d"), 100);
         let text = "cut off\n1 a\n  at b\n  at c\n2 d\n  at";
         assert_eq!(
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_is_cut_between_lines_or_characters() {
+    fn oversized_record_is_split_at_line_or_character_boundary() {
         assert_eq!(
             all(&splitter(None, 4), "12345678\n", Ending::Open),
             ["1234", "5678"]
@@ -231,13 +232,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_is_lost_or_too_long(text in "[a#ä\\r\\n]{0,60}", max in 4_usize..20) {
+        fn splitting_preserves_content_and_size_limit(text in "[a#ä\\r\\n]{0,60}", max in 4_usize..20) {
             check_whole(&text, &splitter(None, max))?;
             check_whole(&text, &splitter(Some("^#"), max))?;
         }
 
         #[test]
-        fn it_does_not_matter_in_which_pieces_bytes_come(
+        fn records_do_not_depend_on_chunk_boundaries(
             text in "[a#\\n]{0,60}", steps in prop::collection::vec(0_usize..9, 0..12)
         ) {
             for splitter in [splitter(None, 1000), splitter(Some("^#"), 1000)] {
@@ -246,7 +247,7 @@ mod tests {
         }
 
         #[test]
-        fn more_than_the_bound_always_holds_a_record(text in "[a#\\n]{9,60}", max in 4_usize..8) {
+        fn input_above_size_limit_always_yields_a_record(text in "[a#\\n]{9,60}", max in 4_usize..8) {
             prop_assert!(splitter(None, max).next(text.as_bytes(), Ending::Open).is_some());
             prop_assert!(splitter(Some("^#"), max).next(text.as_bytes(), Ending::Open).is_some());
         }

@@ -2,14 +2,14 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counters of one flow since the agent began.
+/// Counters of one flow since the agent started.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     /// Records that the broker has accepted.
     pub(crate) sent: AtomicU64,
-    /// Their bytes.
+    /// Bytes of the accepted records.
     pub(crate) bytes: AtomicU64,
-    /// Calls, or entries of calls, that were refused or not answered and are sent again.
+    /// Requests or entries that were retried after a rejection or a timeout.
     pub(crate) retried: AtomicU64,
     /// Records that could not be converted and were sent unchanged.
     pub(crate) unfit: AtomicU64,
@@ -17,7 +17,7 @@ pub(crate) struct Counters {
     pub(crate) pieces: AtomicU64,
     /// Files that are followed now.
     pub(crate) files: AtomicU64,
-    /// Bytes of them that are not acknowledged yet.
+    /// Unacknowledged bytes in the followed files.
     pub(crate) behind: AtomicU64,
 }
 
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_never_happened_is_not_told() {
+    fn status_line_omits_zero_error_counters() {
         let counters = Counters::default();
         Counters::add(&counters.sent, 2);
         assert_eq!(

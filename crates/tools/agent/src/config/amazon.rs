@@ -3,7 +3,7 @@
 //! Sources: <https://docs.aws.amazon.com/streams/latest/dev/writing-with-agents.html>,
 //! <https://docs.aws.amazon.com/firehose/latest/dev/agent-config-settings.html>. The defaults are Amazon's, and a
 //! record includes the end of its line, as there. Settings that change what is delivered and are not supported here are
-//! refused; other unknown keys become notes.
+//! rejected; other unknown keys become notes.
 
 use levada_client::Credentials;
 use serde_json::{Map, Value};
@@ -57,7 +57,7 @@ pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
     let document: Value = serde_json::from_str(text).map_err(|e| e.to_string())?;
     let mut file = Keys::of(document, "the file")?;
     let mut notes = Vec::new();
-    // The file that comes with Amazon's agent has both, and nothing in them.
+    // The sample file of Amazon's agent sets both keys to empty strings.
     let mut endpoint = |key| Ok::<_, String>(file.text(key)?.filter(|text| !text.is_empty()));
     let endpoints = (
         endpoint("kinesis.endpoint")?,
@@ -80,7 +80,7 @@ pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
         );
     }
     let state_dir = file.text("checkpointFile")?.map(|path| {
-        // That file is a database of Amazon's agent, and is left alone.
+        // That file is the database of Amazon's agent, and is not touched.
         let directory = std::path::Path::new(&path).parent();
         directory.unwrap_or(".".as_ref()).join("levada-agent")
     });
@@ -109,7 +109,7 @@ pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
     })
 }
 
-/// The one broker, by the endpoint of what the flows go to, or else by the other.
+/// Selects the single endpoint: that of the service that the flows use, or else the other one.
 fn endpoint_of(
     (kinesis, firehose): (Option<String>, Option<String>),
     flows: &[WrittenFlow],
@@ -259,7 +259,7 @@ impl Keys {
         }
     }
 
-    /// A number, or a string that has one.
+    /// Reads a number, which may be written as a string.
     fn number(&mut self, key: &str) -> Result<Option<u64>, String> {
         let Some(value) = self.members.remove(key) else {
             return Ok(None);

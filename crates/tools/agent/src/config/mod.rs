@@ -1,5 +1,5 @@
-//! The configuration: a TOML file of our own, or the `agent.json` of Amazon's agent. Both are read into one form
-//! (`written.rs`) and checked once, so that `levada agent check` says what `levada agent` would say.
+//! The agent's configuration: a TOML file, or the `agent.json` of Amazon's agent. Both are parsed into one raw form and
+//! validated by the same code, so `levada agent check` reports the same errors as `levada agent`.
 //!
 //! `docs/guides/agent.md` describes every key.
 
@@ -28,7 +28,7 @@ use written::{CsvTable, LogTable, WrittenFile, WrittenFlow};
 const NO_KEYS: &str = "no credentials found; set AWS_PROFILE, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
      credentials_file";
 const STATE_DIR_DEFAULT: &str = "./levada-agent";
-/// Bytes of a configuration.
+/// Maximum size of a configuration file.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// What is wrong with a configuration.
@@ -64,7 +64,7 @@ pub(crate) struct FlowConfig {
     pub(crate) files: Vec<Glob>,
     pub(crate) target: Target,
     pub(crate) key: KeyRule,
-    /// Files that are there when the flow begins for the first time are read from their ends on.
+    /// On the flow's first run, existing files are read from their end.
     pub(crate) starts_at_end: bool,
     pub(crate) splitter: Splitter,
     pub(crate) keeps_line_ends: bool,
@@ -87,16 +87,16 @@ pub(crate) enum Target {
 }
 
 impl Target {
-    /// Whether it is a queue that keeps order.
+    /// Whether the target is a FIFO queue.
     pub(crate) fn is_fifo(&self) -> bool {
         matches!(self, Self::Queue(queue) if queue.ends_with(".fifo"))
     }
 }
 
-/// What a record's partition key is, or its message group.
+/// How a record's partition key or message group is chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyRule {
-    /// None: standard queues need none.
+    /// No key, for standard queues.
     Absent,
     /// A random one for each record.
     Random,
@@ -104,11 +104,11 @@ pub(crate) enum KeyRule {
     File,
     /// A hash of the record.
     Record,
-    /// A member of the record, which is a JSON object. Without that member as for `File`.
+    /// A field of the record, which is a JSON object. Falls back to `File` if the field is missing.
     Field(String),
 }
 
-/// When a batch is sent.
+/// The limits at which a batch is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BufferBounds {
     pub(crate) records: usize,
@@ -142,7 +142,7 @@ impl Config {
         checked(written, flags, set).map_err(wrong)
     }
 
-    /// Describes the configuration for people: endpoint, access key, and how many files match now.
+    /// Describes the endpoint, the access key, and how many files currently match.
     pub fn describe(&self) -> String {
         let mut text = format!(
             "sending to {} in {}, with the {}\nstate directory: {}\n",
@@ -191,7 +191,7 @@ fn parse(text: &str) -> Result<WrittenFile, String> {
     }
 }
 
-/// Resolves the endpoint, region and credentials. The file's keys take the place of flags.
+/// Resolves the endpoint, region and credentials. The file's settings act as flags.
 fn settings(
     written: &WrittenFile,
     flags: Options,
@@ -279,7 +279,7 @@ fn endpoint(text: &str) -> Result<String, String> {
         .or_else(|| text.strip_prefix("https://"));
     let is_odd = |c: char| c.is_whitespace() || "/?#@".contains(c);
     if host.is_none_or(|host| host.is_empty() || host.contains(is_odd)) {
-        // An endpoint with a password in it is not repeated.
+        // Do not echo an endpoint that contains a password.
         let shown = if text.contains('@') {
             "the value"
         } else {
@@ -337,7 +337,7 @@ fn checked_flow(flow: WrittenFlow) -> Result<FlowConfig, String> {
                 "max_record_bytes",
                 flow.max_record_bytes,
                 limits::RECORD_BYTES_DEFAULT,
-                // The longest character of UTF-8: a record is never cut within one.
+                // The longest UTF-8 character: a record is never split within one.
                 4,
                 record_bytes_max,
             )?,

@@ -1,4 +1,4 @@
-//! Configuration files of both kinds, and the errors of wrong ones.
+//! Tests of both configuration formats and their errors.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ fn load(text: &str) -> Result<Config, String> {
 }
 
 #[test]
-fn two_lines_are_enough() {
+fn minimal_config_uses_defaults() {
     let config = load("[[flows]]\nfiles = '/var/log/*.log'\nstream = 'logs'\n").unwrap();
     assert_eq!(
         config.client.endpoint().to_string(),
@@ -86,7 +86,7 @@ fn every_key_is_read() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn invalid_settings_are_named_in_errors() {
     let flow = "[[flows]]\nfiles = '/a'\n";
     for (text, why) in [
         ("".to_owned(), "0 flows"),
@@ -171,7 +171,7 @@ const AMAZON: &str = r#"{
 }"#;
 
 #[test]
-fn a_file_of_amazons_agent_is_understood() {
+fn amazon_agent_json_is_parsed() {
     let config = load(AMAZON).unwrap();
     assert_eq!(config.client.region(), "us-west-2");
     assert_eq!(config.identity, "key ACCESSKEY");
@@ -197,7 +197,7 @@ fn a_file_of_amazons_agent_is_understood() {
 }
 
 #[test]
-fn the_broker_is_where_the_flows_of_amazons_agent_go() {
+fn amazon_endpoint_is_selected_by_flow_targets() {
     let file = |kinesis: &str, firehose: &str, flows: &[&str]| {
         let flow = |to: &&str| serde_json::json!({ "filePattern": "/tmp/a", *to: "one" });
         let flows: Vec<_> = flows.iter().map(flow).collect();
@@ -241,7 +241,7 @@ fn the_broker_is_where_the_flows_of_amazons_agent_go() {
 }
 
 #[test]
-fn what_is_not_understood_of_amazons_agent_is_named() {
+fn unsupported_amazon_settings_are_reported() {
     for (from, to, why) in [
         ("SINGLELINE", "GZIP", "optionName: GZIP"),
         ("START_OF_FILE", "MIDDLE", "initialPosition: MIDDLE"),
@@ -255,7 +255,7 @@ fn what_is_not_understood_of_amazons_agent_is_named() {
 }
 
 #[test]
-fn a_file_is_read_as_people_save_it() {
+fn common_encodings_and_comments_are_accepted() {
     let json = r#"/* Ours. */
 // With a comment: "kinesis.endpoint": "https://elsewhere" {
 {
@@ -280,7 +280,7 @@ fn a_file_is_read_as_people_save_it() {
             }
         }
     }
-    // An error has the line of the file.
+    // The error has the line number in the original file.
     let error = load("/* one\ntwo */\n{\"flows\": nonsense}").unwrap_err();
     assert!(error.contains("line 3"), "{error}");
     let latin = tempfile::NamedTempFile::new().unwrap();

@@ -1,5 +1,5 @@
-//! The configuration as it is in the file, without defaults or checks. Unknown keys are refused. `amazon.rs` converts
-//! an `agent.json` into this form.
+//! The raw configuration, without defaults or validation. Unknown keys are rejected. `amazon.rs` converts an
+//! `agent.json` into this form.
 
 use std::path::PathBuf;
 
@@ -68,7 +68,7 @@ impl Default for Patterns {
 }
 
 impl Patterns {
-    /// All of them.
+    /// Returns all patterns.
     pub(super) fn list(self) -> Vec<String> {
         match self {
             Self::One(one) => vec![one],

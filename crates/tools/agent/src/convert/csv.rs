@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn values_get_their_names() {
+    fn values_are_mapped_to_column_names() {
         for (text, expected) in [
             ("1,2,3,4", json!({"a": "1", "b": "2", "c": "3"})),
             ("1", json!({"a": "1", "b": null, "c": null})),
@@ -98,7 +98,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_quoted_comes_back(values in prop::collection::vec(".{0,8}", 3)) {
+        fn quoted_values_round_trip(values in prop::collection::vec(".{0,8}", 3)) {
             let quoted = values.iter().map(|value| format!("\"{}\"", value.replace('"', "\"\"")));
             let line = quoted.collect::<Vec<_>>().join(",");
             prop_assert_eq!(json(&line, ","), json!({"a": values[0], "b": values[1], "c": values[2]}));

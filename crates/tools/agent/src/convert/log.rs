@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn apache_access_logs() {
+    fn parses_apache_access_logs() {
         let line =
             r#"127.0.0.1 - frank [10/Oct/2000:13:55:36 -0700] "GET /a?q=\"x\" HTTP/1.0" 200 2326"#;
         let common = parsed(LogFormat::ApacheCommon, line);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn apache_error_logs() {
+    fn parses_apache_error_logs() {
         let line = "[Fri Sep 09 10:42:29.902022 2011] [core:error] [pid 35708:tid 4328636416] [client 72.15.99.187] \
                     File does not exist: /usr/local";
         let error = parsed(LogFormat::ApacheError, line);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn syslog_with_old_and_new_times() {
+    fn parses_syslog_with_both_timestamp_formats() {
         for time in ["Feb  5 17:32:18", "2026-02-05T17:32:18.123456+01:00"] {
             let line = format!("{time} host sshd[812]: Accepted: key");
             assert_eq!(
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expression_of_ones_own() {
+    fn parses_custom_expression() {
         let pattern = LogPattern::new(r"(\w+)=(\w+)", Some(vec!["k".into(), "v".into()])).unwrap();
         assert_eq!(pattern.to_json("a=b").unwrap(), r#"{"k":"a","v":"b"}"#);
         assert_eq!(pattern.to_json("a=b c"), None);

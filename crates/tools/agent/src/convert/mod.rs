@@ -63,14 +63,14 @@ mod tests {
     }
 
     #[test]
-    fn steps_follow_each_other() {
+    fn conversions_are_applied_in_order() {
         let steps = [Conversion::SingleLine, csv()];
         let record = convert(&steps, b"  1,\n  2  \n").unwrap();
         assert_eq!(record, &br#"{"a":"1","b":"2"}"#[..]);
     }
 
     #[test]
-    fn no_step_changes_nothing() {
+    fn record_is_unchanged_without_conversions() {
         assert_eq!(convert(&[], b"\xff\n").unwrap(), &b"\xff\n"[..]);
         assert_eq!(convert(&[csv()], b"\xff"), Err(Unfit));
     }

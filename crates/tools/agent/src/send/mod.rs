@@ -1,5 +1,5 @@
-//! Sends records to their stream or queue, in order, and retries until they are accepted. If a call is refused in part,
-//! only the refused records are sent again, before any others. No record is dropped.
+//! Sends records to their stream or queue in order, and retries until they are accepted. After a partial failure, only
+//! the rejected records are resent, before any others. No record is dropped.
 
 mod queue;
 mod stream;
@@ -18,7 +18,7 @@ use crate::config::Target;
 use crate::limits;
 use crate::status::Counters;
 
-/// The deadline by which the agent must end, once it is told to stop.
+/// The shutdown deadline, once a shutdown has been requested.
 pub(crate) type Stop = watch::Receiver<Option<Instant>>;
 
 /// Sends to one target.
@@ -33,23 +33,23 @@ pub(crate) struct Sender {
     outage: Option<Outage>,
 }
 
-/// A time in which calls fail or are refused.
+/// A period during which requests fail or are rejected.
 struct Outage {
     since: Instant,
     logged_at: Option<Instant>,
 }
 
-/// The refused records of a call.
+/// The rejected records of a request.
 struct Refused {
     /// Their indexes in the call.
     places: Vec<usize>,
     /// The first reason.
     why: String,
-    /// They were refused because of throttling.
+    /// Whether throttling caused the rejection.
     is_throttled: bool,
 }
 
-/// The beginning of a text, for the log.
+/// Truncates a text for the log.
 fn shortened(text: &str) -> String {
     text.chars().take(crate::limits::CAUSE_CHARS_MAX).collect()
 }
@@ -134,7 +134,7 @@ impl Sender {
         }
     }
 
-    /// One call. `None` if nothing was refused.
+    /// Sends one request. Returns `None` if no record was rejected.
     async fn call(&mut self, records: &[&Record]) -> Result<Option<Refused>, Error> {
         match &self.target {
             Target::Stream(stream) => stream::put(&self.broker, stream, records).await,
@@ -163,7 +163,7 @@ impl Sender {
         Counters::add(&self.counters.bytes, bytes);
     }
 
-    /// Logs a failure: at once, and then periodically while it lasts. Throttling is logged only if it lasts.
+    /// Logs a failure immediately, and then periodically while it lasts. Throttling is logged only if it persists.
     fn log_failure(&mut self, why: &str, is_throttled: bool) {
         let now = Instant::now();
         let outage = self.outage.get_or_insert(Outage {
@@ -190,7 +190,7 @@ impl Sender {
     }
 }
 
-/// Returns when the agent must end.
+/// Returns at the shutdown deadline.
 async fn must_end(stop: &mut Stop) {
     let deadline = match stop.wait_for(Option::is_some).await {
         Ok(deadline) => *deadline,

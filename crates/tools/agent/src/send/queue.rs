@@ -55,7 +55,7 @@ pub(super) async fn url(broker: &Client, queue: &str) -> Result<String, Error> {
     }
 }
 
-/// One call with these records, which fit into it.
+/// Sends one request. The records must fit into it.
 pub(super) async fn send(
     broker: &Client,
     url: &str,
@@ -71,7 +71,7 @@ pub(super) async fn send(
         queue_url: url,
         entries: entries.collect(),
     };
-    // Texts can always be written as JSON.
+    // Serializing strings cannot fail.
     let call = serde_json::to_vec(&call).unwrap_or_default();
     let response = broker
         .send(&Request::json(JsonService::Sqs, "SendMessageBatch", call)?)
@@ -82,7 +82,7 @@ pub(super) async fn send(
     let accepted: Vec<usize> = accepted
         .filter_map(|entry| entry["Id"].as_str()?.parse().ok())
         .collect();
-    // A record that the answer does not call successful was refused.
+    // A record that the response does not list as successful was rejected.
     let places: Vec<usize> = (0..records.len())
         .filter(|place| !accepted.contains(place))
         .collect();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_takes_ten_and_a_mebibyte() {
+    fn request_is_limited_to_ten_entries_and_one_mebibyte() {
         assert_eq!(count_of_call(&records(&[1; 25])), 10);
         assert_eq!(count_of_call(&records(&[400_000; 5])), 2);
         assert_eq!(count_of_call(&records(&[2_000_000, 1])), 1);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_said_becomes_a_question_mark() {
+    fn invalid_characters_become_question_marks() {
         assert_eq!(body("ä\t\n".as_bytes()), "ä\t\n");
         assert_eq!(body(b"a\x00b\xffc\xe2\x82"), "a?b?c?");
         assert_eq!(body("\u{FFFF}".as_bytes()), "?");

@@ -39,7 +39,7 @@ struct Delivered {
     data: String,
 }
 
-/// One call with these records for a delivery stream.
+/// Sends one PutRecordBatch request to a delivery stream.
 pub(super) async fn deliver(
     broker: &Client,
     stream: &str,
@@ -52,7 +52,7 @@ pub(super) async fn deliver(
         delivery_stream_name: stream,
         records: entries.collect(),
     };
-    // Texts can always be written as JSON.
+    // Serializing strings cannot fail.
     let body = serde_json::to_vec(&call).unwrap_or_default();
     let action = "PutRecordBatch";
     let response = broker
@@ -61,7 +61,7 @@ pub(super) async fn deliver(
     refused(action, &response, "RequestResponses", records.len())
 }
 
-/// One call with these records.
+/// Sends one PutRecords request.
 pub(super) async fn put(
     broker: &Client,
     stream: &str,
@@ -69,14 +69,14 @@ pub(super) async fn put(
 ) -> Result<Option<Refused>, Error> {
     let entries = records.iter().map(|record| Entry {
         data: STANDARD.encode(&record.data),
-        // Records for a stream always have one.
+        // Stream records always have a key.
         partition_key: record.key.as_deref().unwrap_or("-"),
     });
     let call = PutRecords {
         stream_name: stream,
         records: entries.collect(),
     };
-    // Texts and numbers can always be written as JSON.
+    // Serializing strings and numbers cannot fail.
     let body = serde_json::to_vec(&call).unwrap_or_default();
     let action = "PutRecords";
     let response = broker
@@ -85,7 +85,7 @@ pub(super) async fn put(
     refused(action, &response, "Records", records.len())
 }
 
-/// Which of so many records an answer refuses.
+/// Returns the records that a response rejects.
 fn refused(
     action: &str,
     response: &Response,

@@ -23,7 +23,7 @@ use crate::identity::{self, FileId};
 use crate::{limits, series};
 
 impl Tailer {
-    /// Checks the followed files, and looks for new ones.
+    /// Checks the followed files and discovers new ones.
     pub(super) fn scan(&mut self, now: Instant) {
         self.scanned = Some(now);
         self.check_sources(now);
@@ -41,7 +41,7 @@ impl Tailer {
         for found in &new {
             self.follow_successor(found, now);
         }
-        // The rest are no successors of a known file. Older ones come first.
+        // The remaining files succeed no known file. Older ones come first.
         new.sort_by_cached_key(|found| by_age(found));
         for found in new {
             if !self.is_known(found.id) {
@@ -135,7 +135,7 @@ impl Tailer {
         }
     }
 
-    /// Closes deleted and renamed files that were acknowledged to their ends and did not change for long.
+    /// Closes deleted and renamed files that are fully acknowledged and have been idle for long enough.
     fn close_finished(&mut self, now: Instant) {
         let before = self.sources.len();
         self.sources.retain(|source| {
@@ -158,7 +158,7 @@ impl Tailer {
         if self.is_known(found.id) {
             return;
         }
-        // Of several that were found at the path, the latest.
+        // Pick the latest of the files that were found at this path.
         let predecessors = self.sources.iter();
         let predecessor = predecessors
             .filter(|source| source.log_path == found.path)
@@ -204,7 +204,7 @@ impl Tailer {
         before
     }
 
-    /// Lets a file wait for `on`, if that is given.
+    /// Makes a file wait for `on`, if set.
     pub(super) fn set_wait(
         &mut self,
         key: SourceKey,
@@ -260,8 +260,8 @@ impl Tailer {
         }
     }
 
-    /// Whether a new file is the beginning of a followed one that still has its path: then it is a copy, or becomes
-    /// one. Also true while the other one is being truncated, when this can't be told.
+    /// Whether a new file is a prefix of a followed file that still has its path, and so a complete or partial copy.
+    /// Also true while that file is being truncated, when the two cannot be compared.
     fn is_copy_of_known(&self, found: &Found) -> bool {
         let mut others = self.sources.iter().filter(|source| {
             source.is_at_log_path
@@ -340,7 +340,7 @@ impl Tailer {
         }
     }
 
-    /// Goes on in the copy of a truncated file, under the key that the file had.
+    /// Continues reading in the copy of a truncated file, under the original's key.
     fn follow_copy(
         &mut self,
         copy: &Found,
@@ -359,7 +359,7 @@ impl Tailer {
         Some(key)
     }
 
-    /// The latest unknown file of the same log whose first bytes `begins_so` accepts.
+    /// The latest unknown file of the same log whose first bytes satisfy the predicate.
     pub(super) fn find_copy(
         &self,
         log_path: &Path,

@@ -87,7 +87,7 @@ pub(super) fn siblings(path: &Path) -> Vec<Found> {
     found
 }
 
-/// Whether two files are of one log, by their names.
+/// Whether two file names belong to the same log.
 pub(super) fn are_of_one_series(one: &Path, other: &Path) -> bool {
     one.parent() == other.parent() && series::series(name(one)) == series::series(name(other))
 }

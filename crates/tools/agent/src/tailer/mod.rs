@@ -7,7 +7,7 @@
 //! - `source` is one open file.
 //! - `listing` lists the files that exist.
 //! - `discover` compares the two: new files, renamed ones, copies, truncated ones.
-//! - `restore` goes on from a checkpoint.
+//! - `restore` resumes from a checkpoint.
 //!
 //! `flow` calls [`Tailer::open`], [`Tailer::fill`], [`Tailer::commit`] and [`Tailer::save_if_due`].
 
@@ -38,7 +38,7 @@ use crate::split::Ending;
 use crate::status::Counters;
 use source::{Change, Source, WaitRule};
 
-/// Paths whose failures were logged. Each path is logged once.
+/// Maximum number of paths whose failures are logged. Each path is logged once.
 const LOGGED_MAX: usize = 1_000;
 
 /// The files of a flow.
@@ -50,8 +50,7 @@ pub(crate) struct Tailer {
     /// In the order in which they were found.
     sources: Vec<Source>,
     next_key: SourceKey,
-    /// Files of the checkpoint that were gone when the agent started: their last modification in nanoseconds since
-    /// 1970, by path.
+    /// Checkpointed files that were missing at startup: their modification time in nanoseconds since 1970, by path.
     missing: BTreeMap<PathBuf, i64>,
     scanned: Option<Instant>,
     /// The index of the file that the next batch begins with.
@@ -68,12 +67,12 @@ enum Read {
     Some,
     /// All complete records were taken.
     AtEnd,
-    /// The batch takes no more.
+    /// The batch is full.
     BatchFull,
 }
 
 impl Tailer {
-    /// Goes on from the checkpoint, or begins for the first time.
+    /// Resumes from the checkpoint, or starts the flow's first run.
     pub(crate) fn open(
         flow: FlowConfig,
         poll: Duration,
@@ -103,13 +102,13 @@ impl Tailer {
             }
             None => tailer.begin(now),
         }
-        // From now on a restart goes on from here, and what is written to the files counts as new.
+        // Save now, so that a restart resumes here and treats later writes as new.
         tailer.save()?;
         tailer.saved = Some(now);
         Ok(tailer)
     }
 
-    /// Reads records into a batch, as long as it has room. Returns whether there may be more.
+    /// Reads records until the batch is full. Returns whether there may be more.
     pub(crate) fn fill(&mut self, batch: &mut Batch, now: Instant) -> bool {
         if self.scanned.is_none_or(|at| now >= at + self.poll) {
             self.scan(now);
@@ -238,7 +237,7 @@ impl Tailer {
         waits
     }
 
-    /// Reads on in a file. `None` if its content was replaced.
+    /// Continues reading a file. Returns `None` if its content was replaced.
     fn read(&mut self, index: usize, batch: &mut Batch, now: Instant) -> io::Result<Option<Read>> {
         if batch.is_full() {
             return Ok(Some(Read::BatchFull));
@@ -325,7 +324,7 @@ impl Tailer {
         batch.set_end(source.key, source.offset);
     }
 
-    /// A record as it is sent. `None` for an empty one to a queue, which takes none.
+    /// Builds the record to send. Returns `None` for an empty message, which queues reject.
     fn record(
         &self,
         index: usize,
@@ -408,7 +407,7 @@ impl Tailer {
     }
 }
 
-/// The offset behind the first `count` lines.
+/// The offset after the first `count` lines.
 fn after_lines(bytes: &[u8], count: u32) -> Option<usize> {
     let last = usize::try_from(count).ok()?.checked_sub(1)?;
     memchr::memchr_iter(b'\n', bytes).nth(last).map(|at| at + 1)

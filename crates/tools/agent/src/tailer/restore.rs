@@ -1,5 +1,5 @@
-//! Goes on from a checkpoint: each of its files is looked for by its inode, among the flow's files and beside its path,
-//! then by its first bytes, since it may have been copied and truncated meanwhile.
+//! Resumes from a checkpoint. Each file is located by its inode, among the flow's files and its siblings, and then by
+//! its first bytes, because it may have been copied and truncated meanwhile.
 
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ use crate::checkpoint::{Checkpoint, FilePosition};
 use crate::identity::FileId;
 
 impl Tailer {
-    /// Goes on with the files of a checkpoint.
+    /// Resumes the files of a checkpoint.
     pub(super) fn restore(&mut self, checkpoint: Checkpoint, now: Instant) {
         let listing = self.list();
         let mut keys: Vec<(FileId, SourceKey)> = Vec::new();
@@ -54,8 +54,7 @@ impl Tailer {
         }
     }
 
-    /// Goes on with a file that was found, and with what must be read before it. Returns the key of the first file to
-    /// read, and the file's own key.
+    /// Resumes a located file and its predecessors. Returns the key of the first file to read, and the file's own key.
     fn resume(
         &mut self,
         found: &Found,
@@ -94,7 +93,7 @@ impl Tailer {
         Some((first, new_key))
     }
 
-    /// Goes on in the copy of a file that is gone or was truncated.
+    /// Resumes in the copy of a file that was deleted or truncated.
     fn resume_copy(&mut self, position: &FilePosition, now: Instant) -> Option<SourceKey> {
         let sum = position.head;
         let copy = self.find_copy(&position.path, |head| sum.bytes > 0 && sum.fits(head))?;
@@ -107,7 +106,7 @@ impl Tailer {
     }
 }
 
-/// The file of a position, whatever its path is now.
+/// Finds a checkpointed file, even if it was renamed.
 fn find(position: &FilePosition, listing: &[Found]) -> Option<Found> {
     let is_it = |found: &Found| found.id == position.id;
     if let Some(found) = listing.iter().find(|found| is_it(found)) {

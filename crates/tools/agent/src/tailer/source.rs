@@ -20,7 +20,7 @@ pub(super) struct Source {
     pub(super) file: File,
     /// Its first bytes.
     pub(super) head: Vec<u8>,
-    /// How many of them are in the checkpoint.
+    /// How many bytes of `head` the checkpoint covers.
     pub(super) saved_head_bytes: usize,
     /// How often the file was truncated.
     pub(super) generation: u32,
@@ -57,7 +57,7 @@ pub(super) struct Wait {
 pub(super) enum WaitRule {
     /// Once the other file was read to its end.
     ReachedEnd,
-    /// Once it was read to its end and nobody writes to it any more.
+    /// Once the other file was read to its end and is no longer written to.
     Ended,
 }
 
@@ -125,17 +125,17 @@ impl Source {
         Ok(Change::None)
     }
 
-    /// For how long it has not changed.
+    /// How long the file has been unchanged.
     pub(super) fn quiet(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.changed_at)
     }
 
-    /// Nobody seems to write to the file any more, so an incomplete line stays incomplete.
+    /// Whether the file seems to be no longer written to, so that an incomplete line stays incomplete.
     pub(super) fn is_final(&self, now: Instant) -> bool {
         (self.has_successor || self.links == 0) && self.quiet(now) >= ROTATED_QUIET
     }
 
-    /// The file was read to its end, and nobody seems to write to it any more.
+    /// Whether the file was read to its end and seems to be no longer written to.
     pub(super) fn has_ended(&self, now: Instant) -> bool {
         self.waits.is_none() && !self.has_unread() && self.quiet(now) >= ROTATED_QUIET
     }

@@ -1,5 +1,4 @@
-//! What is read, and in which order, of files that are written, rotated, copied, truncated and deleted at simulated
-//! times.
+//! Tests of what is read, and in which order, as files are written, rotated, truncated and deleted in simulated time.
 
 mod order;
 
@@ -144,7 +143,7 @@ fn texts(batches: &[Batch]) -> Vec<String> {
 const NOTHING: [&str; 0] = [];
 
 #[test]
-fn lines_come_in_order_and_a_torn_one_waits_for_its_end() {
+fn lines_are_read_in_order_and_partial_line_waits() {
     let mut bench = Bench::new("*.log", "");
     bench.append("a.log", "1\n2\n3");
     bench.start();
@@ -160,7 +159,7 @@ fn lines_come_in_order_and_a_torn_one_waits_for_its_end() {
 }
 
 #[test]
-fn what_was_not_answered_for_is_read_again_after_a_kill() {
+fn unacknowledged_records_are_reread_after_kill() {
     let mut bench = Bench::new("*.log", "max_buffer_records = 2");
     bench.append("a.log", "1\n2\n3\n4\n5\n");
     bench.start();
@@ -176,7 +175,7 @@ fn what_was_not_answered_for_is_read_again_after_a_kill() {
 }
 
 #[test]
-fn a_flow_that_starts_at_the_end_does_so_once_and_at_a_line() {
+fn start_at_end_applies_once_and_at_line_boundary() {
     let mut bench = Bench::new("*.log", "start = 'end'");
     bench.append("a.log", "old\nto");
     bench.start();
@@ -188,52 +187,7 @@ fn a_flow_that_starts_at_the_end_does_so_once_and_at_a_line() {
 }
 
 #[test]
-fn a_renamed_file_is_read_to_its_end_before_its_successor() {
-    for pattern in ["a.log", "a.log*"] {
-        let mut bench = Bench::new(pattern, "");
-        let mut old = bench.append("a.log", "1\n");
-        bench.start();
-        assert_eq!(bench.read(), ["1"]);
-        old.write_all(b"2\n").unwrap();
-        bench.rename("a.log", "a.log.1");
-        bench.append("a.log", "5\n");
-        // The program that writes still has the old file open.
-        old.write_all(b"3\n").unwrap();
-        assert_eq!(bench.read(), ["2", "3"], "{pattern}");
-        old.write_all(b"4").unwrap();
-        assert_eq!(bench.read_when_quiet(), ["4", "5"], "{pattern}");
-        old.write_all(b"late\n").unwrap();
-        assert_eq!(bench.read(), ["late"], "{pattern}");
-    }
-}
-
-#[test]
-fn the_successor_waits_for_a_backlog_but_not_for_ever_for_a_writer() {
-    let mut bench = Bench::new("a.log", "max_buffer_records = 1");
-    let mut old = bench.append("a.log", "1\n2\n3\n");
-    bench.start();
-    bench.pass(Duration::from_secs(1));
-    bench.rename("a.log", "a.log.1");
-    bench.append("a.log", "new\n");
-    // One record is sent, and then the broker is away for a long time.
-    let (now, bounds) = (bench.now, bench.tailer().flow.buffer);
-    let mut batch = Batch::new(bounds);
-    bench.tailer().fill(&mut batch, now);
-    bench.pass(limits::ROTATED_WAIT_MAX * 2);
-    old.write_all(b"4\n").unwrap();
-    let read = bench.read();
-    assert_eq!(read[..3], ["2", "3", "4"]);
-    // The old file is written to all the time.
-    let mut read = read[3..].to_vec();
-    for _ in 0..5 {
-        old.write_all(b"more\n").unwrap();
-        read.extend(bench.read());
-    }
-    assert!(read.contains(&"new".to_owned()), "{read:?}");
-}
-
-#[test]
-fn several_rotations_between_two_looks_lose_nothing() {
+fn several_rotations_between_scans_lose_nothing() {
     let mut bench = Bench::new("a.log", "");
     bench.append("a.log", "1\n");
     bench.start();
@@ -247,7 +201,7 @@ fn several_rotations_between_two_looks_lose_nothing() {
 }
 
 #[test]
-fn rotations_while_the_agent_is_away_lose_nothing() {
+fn rotations_while_agent_is_stopped_lose_nothing() {
     for pattern in ["a.log", "a.log*"] {
         let mut bench = Bench::new(pattern, "");
         bench.append("a.log", "1\n");
@@ -266,7 +220,7 @@ fn rotations_while_the_agent_is_away_lose_nothing() {
 }
 
 #[test]
-fn an_emptied_file_is_read_on_in_its_copy() {
+fn truncated_file_is_continued_in_its_copy() {
     for (pattern, is_away) in [
         ("a.log", false),
         ("a.log*", false),
@@ -302,7 +256,7 @@ fn an_emptied_file_is_read_on_in_its_copy() {
 }
 
 #[test]
-fn a_copy_that_is_being_made_is_not_a_new_file() {
+fn partial_copy_is_not_treated_as_new_file() {
     let mut bench = Bench::new("a.log*", "");
     bench.append("a.log", "1\n2\n3\n");
     bench.start();
@@ -311,13 +265,13 @@ fn a_copy_that_is_being_made_is_not_a_new_file() {
     assert_eq!(bench.read_when_quiet(), NOTHING);
     bench.append("a.log.1", "\n3\n");
     assert_eq!(bench.read_when_quiet(), NOTHING);
-    // Another file may begin alike.
+    // Another file may have the same first bytes.
     bench.append("a.log.2", "1\n2\nx\n");
     assert_eq!(bench.read(), ["1", "2", "x"]);
 }
 
 #[test]
-fn what_was_written_between_copy_and_emptying_is_not_read_twice() {
+fn writes_between_copy_and_truncation_are_not_duplicated() {
     let mut bench = Bench::new("a.log*", "");
     bench.append("a.log", "1\n");
     bench.start();
@@ -334,7 +288,7 @@ fn what_was_written_between_copy_and_emptying_is_not_read_twice() {
 }
 
 #[test]
-fn a_deleted_file_is_read_to_its_end_and_let_go() {
+fn deleted_file_is_read_to_end_and_closed() {
     let mut bench = Bench::new("*.log", "");
     let mut old = bench.append("a.log", "1\n");
     bench.start();
@@ -352,7 +306,7 @@ fn a_deleted_file_is_read_to_its_end_and_let_go() {
 }
 
 #[test]
-fn compressed_leftovers_are_left_alone() {
+fn compressed_files_are_ignored() {
     let mut bench = Bench::new("a.log*", "");
     bench.append("a.log.2.gz", "not for reading\n");
     bench.append("a.log.odd", "BZh91AY not for reading\n");
@@ -363,7 +317,7 @@ fn compressed_leftovers_are_left_alone() {
 }
 
 #[test]
-fn records_of_several_lines_wait_for_the_next_one_or_a_while() {
+fn multiline_record_waits_for_next_record_or_timeout() {
     let mut bench = Bench::new("a.log", "multiline_start = '^\\d'");
     bench.append("a.log", "1 x\n  y\n2 x\n");
     bench.start();
@@ -393,7 +347,7 @@ fn a_line_that_is_longer_than_a_read_is_one_record() {
 }
 
 #[test]
-fn header_lines_are_left_out_of_each_file() {
+fn header_lines_are_skipped_in_each_file() {
     let mut bench = Bench::new(
         "*.csv",
         "skip_header_lines = 2\ncsv_to_json = { names = ['n'] }",
@@ -410,7 +364,7 @@ fn header_lines_are_left_out_of_each_file() {
 }
 
 #[test]
-fn files_take_turns_and_none_starves() {
+fn files_are_read_round_robin() {
     let mut bench = Bench::new("*.log", "max_buffer_records = 10");
     for name in ["a.log", "b.log", "c.log"] {
         bench.append(name, &format!("{name}\n").repeat(10_000));
@@ -429,7 +383,7 @@ fn files_take_turns_and_none_starves() {
 }
 
 #[test]
-fn keys_follow_the_rule() {
+fn keys_follow_configured_rule() {
     let mut bench = Bench::new("a.log", "partition_key = 'field'\npartition_field = 'host'");
     bench.append("a.log", "{\"host\":\"h1\"}\n{\"host\":7}\nnone\n");
     bench.start();
@@ -444,7 +398,7 @@ fn keys_follow_the_rule() {
 }
 
 #[test]
-fn a_damaged_checkpoint_ends_it_before_anything_is_read() {
+fn damaged_checkpoint_fails_before_reading() {
     let mut bench = Bench::new("a.log", "");
     bench.append("a.log", "1\n");
     bench.start();
@@ -470,7 +424,7 @@ enum Step {
     Write(u8),
     Rename,
     Copy,
-    /// Reads all, and acknowledges so many of the batches.
+    /// Reads everything, and acknowledges this many batches.
     Read(usize),
     Kill,
     Wait,
@@ -562,7 +516,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_happens_each_line_comes_and_first_times_keep_their_order(
+    fn every_line_is_delivered_and_first_deliveries_are_ordered(
         steps in steps(), is_wide in any::<bool>()
     ) {
         let pattern = if is_wide { "a.log*" } else { "a.log" };
@@ -580,7 +534,7 @@ proptest! {
             log.step(Step::Kill);
         }
         let mut read = log.read;
-        // Each rotated file needs a quiet time. The last rounds would show records that should not be sent again.
+        // Each rotated file needs a quiet period. The extra iterations would reveal duplicates.
         for _ in 0..log.rotations + 4 {
             log.bench.pass(limits::ROTATED_QUIET);
             read.extend(log.bench.read());

@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_cannot_add_a_parameter() {
+    fn parameter_values_are_escaped() {
         assert_eq!(
             Params::of("Name", "a&Action=b+ ").encode(),
             "Name=a%26Action%3Db%2B%20"

@@ -1,10 +1,10 @@
-//! The style sheet and the script, at addresses that change with them, so that browsers keep each for good.
+//! Style sheets and scripts, served at content-hashed URLs so that browsers can cache them forever.
 
 use bytes::Bytes;
 
 use crate::request::{Answer, ROOT};
 
-/// A file of the binary.
+/// A file embedded in the binary.
 pub(crate) struct Asset {
     name: &'static str,
     ending: &'static str,
@@ -83,13 +83,13 @@ impl Asset {
         )
     }
 
-    /// Where a page finds it.
+    /// The asset's URL.
     pub(crate) fn address(&self) -> String {
         format!("{ROOT}/assets/{}", self.file())
     }
 }
 
-/// FNV-1a: it only has to tell versions apart.
+/// FNV-1a, which suffices to distinguish versions.
 const fn digest(bytes: &[u8]) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     let mut at = 0;

@@ -1,4 +1,4 @@
-//! The way from a request to its page, within a budget of its own.
+//! Routes requests to pages, within the console's own concurrency limits.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -17,28 +17,28 @@ use crate::resources::iam::{GROUP, ROLE, USER};
 use crate::view::View;
 use crate::{assets, forms, inventory, words};
 
-/// Pages that are made at a time: what people look at gives way to what programs do.
+/// Maximum concurrent page renders, so that the console does not slow down API traffic.
 const PAGES_MAX: usize = 4;
 /// Concurrent form submissions. They have their own limit, so that a slow invocation does not block pages.
 const SUBMISSIONS_MAX: usize = 16;
-/// For how long a page waits for its turn.
+/// How long a page waits for a permit.
 const TURN_MAX: Duration = Duration::from_secs(3);
-/// For how long it is worth telling how much was wrong, in milliseconds.
+/// How long cached finding counts are shown, in milliseconds.
 const BAR_MS_MAX: u64 = 60_000;
 
-/// Makes pages. One for a node: what several people look at is asked for once.
+/// Renders pages. Each node has one, so that all users share its cache and limits.
 #[derive(Debug)]
 pub struct Console {
     may_change: bool,
     turns: Semaphore,
     submissions: Semaphore,
     kept: Kept,
-    /// What the first page found last, and for whom.
+    /// The overview's last finding counts, and the viewer for whom they were computed.
     bar: Mutex<Option<(Who, Bar)>>,
 }
 
 impl Console {
-    /// A console by which people can change something only if that is switched on.
+    /// Creates a console, which is read-only unless `may_change` is set.
     pub fn new(may_change: bool) -> Self {
         Self {
             may_change,
@@ -49,7 +49,7 @@ impl Console {
         }
     }
 
-    /// The page that is asked for, or what becomes of a form.
+    /// Renders the requested page, or handles a submitted form.
     #[boxed]
     pub async fn answer(&self, request: &Request, documents: &dyn Documents) -> Answer {
         let path = segments(&request.path);
@@ -117,7 +117,7 @@ impl Console {
             };
         }
         let page = match *path {
-            // Who has signed in already.
+            // The user is already signed in.
             ["sign-in"] => return Ok(Made::Changed(view.link(&[], &[]))),
             [] => {
                 let (page, bar) = pages::now::page(view).await;
@@ -268,7 +268,7 @@ async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, Refusal> {
     }
 }
 
-/// Does what a form asks for, and says where the browser goes on.
+/// Executes a form and returns the redirect URL.
 async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, Refusal> {
     let form = Members::parse(sent);
     match *path {
@@ -287,11 +287,11 @@ fn no_such_page() -> Refusal {
     }
 }
 
-/// What becomes of a request.
+/// The result of routing a request.
 enum Made {
     Page(Page),
     /// A response that needs no further rendering.
     Complete(Answer),
-    /// Something was changed; the browser goes on there.
+    /// A change was made; redirect to this URL.
     Changed(String),
 }

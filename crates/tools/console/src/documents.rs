@@ -1,4 +1,4 @@
-//! Where pages have what they show from: the views that the commands show too, and AWS's API. The server answers.
+//! The data sources of pages: the admin views that the CLI also shows, and AWS's API. The server implements them.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,7 +8,7 @@ use levada_types::{AccountId, Region};
 use serde_json::Value;
 use thiserror::Error;
 
-/// An answer that will come.
+/// A pending document.
 pub type Answering<'a> = Pin<Box<dyn Future<Output = Result<Value, Refusal>> + Send + 'a>>;
 
 /// A request in one of AWS's protocols.
@@ -18,36 +18,36 @@ pub type ApiRequest = http::Request<Bytes>;
 pub type Sending<'a> =
     Pin<Box<dyn Future<Output = Result<http::Response<Bytes>, Refusal>> + Send + 'a>>;
 
-/// Answers for one visitor, and only what this one may know.
+/// Fetches data on behalf of one viewer, with that viewer's permissions.
 pub trait Documents: Send + Sync {
     /// The document of a view, such as `queues/list`, which `levada queues list --json` shows.
     fn ask<'a>(&'a self, view: &'a str, question: Value) -> Answering<'a>;
 
-    /// What an action of AWS's JSON protocols answers, such as `AmazonSQS.SendMessage`.
+    /// Calls an action of AWS's JSON protocols, such as `AmazonSQS.SendMessage`.
     fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> Answering<'a>;
 
     /// Executes a request in any protocol. A service's error is returned as a response.
     fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> Sending<'a>;
 }
 
-/// Why there is no document.
+/// Why a document or page is unavailable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{why}")]
 pub struct Refusal {
-    /// As in HTTP: 404 if there is no such thing, 403 if the visitor may not, 503 if nobody answers.
+    /// The HTTP status: 404 if not found, 403 if access is denied, 503 if no node responds.
     pub status: u16,
-    /// In words.
+    /// The error message.
     pub why: String,
 }
 
 impl Refusal {
-    /// Whether somebody who knows did not answer, so that what was known before is worth something.
+    /// Whether the source did not respond, so that a cached document may be shown instead.
     pub(crate) const fn is_silence(&self) -> bool {
         self.status >= 500
     }
 }
 
-/// Whose queues, topics and streams, and where.
+/// The account and region of the displayed resources.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Scope {
     /// The account.

@@ -1,4 +1,4 @@
-//! JSON with a line for each member, and otherwise as it was sent: numbers keep their digits, and members their order.
+//! Indents JSON without otherwise changing it: numbers retain their digits, and members their order.
 
 use serde::de::IgnoredAny;
 
@@ -11,7 +11,7 @@ pub(crate) fn is_json(text: &str) -> bool {
     text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
-/// The same document with line breaks and indentation; none, if it is no object and no array, or would become too large.
+/// Indents a document. Returns `None` if it is not an object or array, or would become too large.
 pub(crate) fn indented(text: &str) -> Option<String> {
     let (out, rest) = is_json(text).then(|| indent(text.trim(), INDENTED_BYTES_MAX))?;
     rest.is_empty().then_some(out)
@@ -68,7 +68,7 @@ pub(crate) fn indent(text: &str, bytes_max: usize) -> (String, &str) {
     (out, "")
 }
 
-/// Levels that are indented: a document of a stranger may have a hundred thousand.
+/// Maximum indentation depth. An untrusted document may have 100,000 levels.
 const DEPTH_MAX: usize = 40;
 
 fn new_line(out: &mut String, depth: usize) {
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_blanks_are_changed() {
+    fn only_whitespace_is_changed() {
         let text = r#"{"b":12.50,"a":[1e400,{ }, [] ],"s":"a \\\" {,: \\\\","n":123456789012345678901234567890}"#;
         let expected = r#"{
   "b": 12.50,

@@ -1,4 +1,4 @@
-//! The last documents that pages were made of, for the time when nobody answers.
+//! Caches the last documents of pages, as a fallback while their source is unavailable.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 type Document = Arc<dyn Any + Send + Sync>;
 
-/// Documents that are kept. They are of one page each, so that a few megabytes are the most.
+/// Maximum cached documents. Each covers one page, so the cache takes a few megabytes at most.
 const KEPT_MAX: usize = 64;
 
 /// Documents with their times, in milliseconds since 1970.
@@ -14,7 +14,7 @@ const KEPT_MAX: usize = 64;
 pub(crate) struct Kept(Mutex<BTreeMap<String, (u64, Document)>>);
 
 impl Kept {
-    /// Keeps a document in place of the one before. The oldest of too many goes.
+    /// Stores or replaces a document, and evicts the oldest one if the cache is full.
     pub(crate) fn put(&self, key: String, document: Document, now_ms: u64) {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.len() >= KEPT_MAX && !kept.contains_key(&key) {
@@ -25,7 +25,7 @@ impl Kept {
         kept.insert(key, (now_ms, document));
     }
 
-    /// The last one, and from when it is.
+    /// Returns a cached document and its timestamp.
     pub(crate) fn get<T: Any + Send + Sync>(&self, key: &str) -> Option<(u64, Arc<T>)> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (at_ms, document) = kept.get(key)?.clone();
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_of_too_many_goes() {
+    fn oldest_document_is_evicted_when_full() {
         let kept = Kept::default();
         for n in 0..=KEPT_MAX as u64 {
             kept.put(n.to_string(), Arc::new(n), n);

@@ -1,4 +1,4 @@
-//! What all pages have: the way to the others, what is critical, from when it is, and the command that says the same.
+//! The layout of all pages: navigation, finding counts, data age and the equivalent command.
 
 use bytes::Bytes;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -11,20 +11,20 @@ use crate::{navigation, words};
 
 pub(crate) const HTML: &str = "text/html; charset=utf-8";
 
-/// A page, before it has its frame.
+/// A page's content, without the layout.
 pub(crate) struct Page {
-    /// What the window is called.
+    /// The window title.
     pub(crate) title: String,
     /// The path of the section that it belongs to.
     pub(crate) section: &'static str,
-    /// Commands that say the same.
+    /// Commands that show the same data.
     pub(crate) commands: Vec<String>,
-    /// It is loaded anew every few seconds.
+    /// Whether the page refreshes every few seconds.
     pub(crate) is_live: bool,
     pub(crate) body: Markup,
 }
 
-/// How many things are wrong, for the head of every page, and from when that is known.
+/// The counts of problems and warnings that every page shows, and when they were computed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bar {
     pub(crate) at_ms: u64,
@@ -32,7 +32,7 @@ pub(crate) struct Bar {
     pub(crate) warnings: usize,
 }
 
-/// The whole page.
+/// Renders a page with its layout.
 pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>) -> Answer {
     let Page {
         title,
@@ -126,7 +126,7 @@ fn stale(view: &View<'_>) -> Markup {
     }
 }
 
-/// The members of a form that keep it to the account and region that are looked at.
+/// Hidden inputs that preserve the selected account and region.
 pub(crate) fn scope_members(view: &View<'_>) -> Markup {
     let own = &view.request.scope;
     html! {
@@ -135,12 +135,12 @@ pub(crate) fn scope_members(view: &View<'_>) -> Markup {
     }
 }
 
-/// The member by which a form shows that it is ours.
+/// The hidden input with the CSRF token.
 pub(crate) fn token(view: &View<'_>) -> Markup {
     html! { input type="hidden" name="token" value=(view.request.token); }
 }
 
-/// A time that machines can read too.
+/// A machine-readable `time` element.
 pub(crate) fn time(at_ms: u64) -> Markup {
     html! { time datetime=(words::iso(at_ms)) { (words::time(at_ms)) } }
 }
@@ -152,7 +152,7 @@ pub(crate) fn copied(command: &str) -> Markup {
     }
 }
 
-/// What to do where nothing is.
+/// The placeholder for an empty list, with suggested commands.
 pub(crate) fn empty(said: &str, commands: &[String]) -> Markup {
     html! {
         div.empty {
@@ -162,7 +162,7 @@ pub(crate) fn empty(said: &str, commands: &[String]) -> Markup {
     }
 }
 
-/// The page by which people sign in.
+/// The sign-in page.
 pub(crate) fn sign_in(view: &View<'_>) -> Answer {
     let why = match &view.request.who {
         Who::Stranger(why) => why.as_deref(),

@@ -1,8 +1,8 @@
-//! The console's pages: what is wrong now, and what to do about it.
+//! The web console's pages and forms.
 //!
-//! [`Console::answer`] makes a page of a request and of [`Documents`], which are those that the commands show: a figure here is
-//! the one that `levada queues list` has. Names, bodies and attributes are strangers' data, and stand in a page as text. The
-//! crate knows no node, no HTTP server and no file: who may look is judged before it is called, and the server answers what it asks.
+//! [`Console::handle`] renders a page from a request and from [`Documents`], the same documents that the CLI shows.
+//! Names, bodies and attributes are untrusted, and are always escaped. The crate does no networking or file I/O: the
+//! server authorizes each request first, and supplies the documents.
 
 mod api;
 mod assets;

@@ -1,14 +1,14 @@
-//! Why a message became a dead letter, as far as it says so itself, so that those with the same reason can be told together.
+//! Infers from a dead letter's content why it failed, so that messages can be grouped by cause.
 //!
-//! SQS keeps no reason. But libraries put one into an attribute (`exception`, `errorMessage`), and records of failed invocations
-//! have it in the body. What says nothing is told by its form.
+//! SQS stores no reason, but libraries put one into an attribute (`exception`, `errorMessage`), and records of failed
+//! invocations have it in the body. Other messages are grouped by their structure.
 
 use levada_admin_model::queues::Message;
 use serde_json::Value;
 
 use crate::words::beginning;
 
-/// What names of attributes and members have in them whose value is a reason, the best first.
+/// Substrings of the attribute and member names that hold a reason, most informative first.
 const TELLING: [&str; 6] = [
     "errormessage",
     "exception",
@@ -17,22 +17,22 @@ const TELLING: [&str; 6] = [
     "fault",
     "cause",
 ];
-/// Members in which failed invocations and failed requests are told.
+/// Members that contain the details of failed invocations and requests.
 const AROUND: [&str; 4] = ["responsePayload", "error", "detail", "requestContext"];
 const CHARS_MAX: usize = 160;
-/// Members that are named of an object that says nothing.
+/// Maximum member names that describe the structure of an object.
 const MEMBERS_MAX: usize = 5;
 
-/// What messages have in common.
+/// The key by which messages are grouped.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reason {
-    /// It names what went wrong.
+    /// The message states this error.
     Said(String),
-    /// It says nothing, but has this form.
+    /// The message states no error, and has this structure.
     Form(String),
 }
 
-/// What a message says of why it failed.
+/// Infers why a message failed.
 pub(crate) fn of(message: &Message) -> Reason {
     let attributes = message.attributes.iter().flatten();
     let values = attributes.map(|(name, attribute)| (name.as_str(), attribute.value.as_deref()));
@@ -88,7 +88,7 @@ fn of_body(body: &str, document: Value) -> Reason {
     }
 }
 
-/// The most telling of some values.
+/// Selects the most informative value.
 fn best<'a>(values: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Option<String> {
     let ranked = values.filter_map(|(name, value)| {
         let value = value.filter(|value| !value.trim().is_empty())?;
@@ -97,7 +97,7 @@ fn best<'a>(values: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Option<
         Some((rank, value))
     });
     let (_, said) = ranked.min_by_key(|(rank, _)| *rank)?;
-    // The first line of a trace says it; numbers and ids differ from one message to the next.
+    // Use the first line of a trace, without the numbers and IDs that vary between messages.
     let line = said.trim().lines().next().unwrap_or_default();
     Some(beginning(&without_ids(line), CHARS_MAX))
 }
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_is_found_where_libraries_leave_it() {
+    fn reason_is_found_in_common_attributes_and_members() {
         let said = |text: &str| Reason::Said(text.to_owned());
         let attribute = |name: &str, value: &str| json!({ "body": "x", "attributes": { name: { "type": "String", "value": value } } });
         check(
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_is_told_by_its_form() {
+    fn message_without_reason_is_grouped_by_structure() {
         let form = |text: &str| Reason::Form(text.to_owned());
         check(
             &json!({ "body": r#"{"a":1,"b":2}"# }),

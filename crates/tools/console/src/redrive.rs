@@ -106,7 +106,7 @@ pub(crate) async fn all(
         .map(drop)
 }
 
-/// Ends such a task. What was moved stays moved.
+/// Cancels a move task. Messages that were already moved are not restored.
 pub(crate) async fn cancel(view: &View<'_>, task: &str) -> Result<(), Refusal> {
     let request = json!({ "TaskHandle": task });
     view.call("AmazonSQS.CancelMessageMoveTask", request)

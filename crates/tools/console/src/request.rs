@@ -1,4 +1,4 @@
-//! What a browser asks for, and what it gets.
+//! The console's request and response types.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -8,9 +8,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 
 use crate::documents::Scope;
 
-/// Where the console is.
+/// The console's base path.
 pub(crate) const ROOT: &str = "/console";
-/// Characters that stand in a path as they are.
+/// The characters that are percent-encoded in a path.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
@@ -27,30 +27,30 @@ pub struct Request {
     pub path: String,
     /// What follows the `?`.
     pub query: String,
-    /// The body of a form that a page of ours has sent.
+    /// The body of a submitted form.
     pub form: Option<Bytes>,
-    /// Who looks.
+    /// The viewer.
     pub who: Who,
-    /// What a form must bring as `token`.
+    /// The CSRF token that a form must submit as `token`.
     pub token: String,
-    /// What is looked at if the query says nothing.
+    /// The default account and region, if the query selects none.
     pub scope: Scope,
-    /// The address of this node, as the visitor has it.
+    /// This node's URL, as the viewer reaches it.
     pub endpoint: String,
 }
 
-/// Who looks.
+/// The identity of a viewer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// Whoever is let in.
+    /// An anonymous viewer, where no sign-in is required.
     Anybody,
-    /// A user, by the ARN.
+    /// A signed-in user's ARN.
     User(String),
-    /// Nobody yet, and why an earlier try to sign in was refused.
+    /// Not signed in. Holds the error of a failed sign-in attempt, if any.
     Stranger(Option<String>),
 }
 
-/// What the browser gets.
+/// A response to a browser.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
     /// The HTTP status.
@@ -59,13 +59,13 @@ pub struct Answer {
     pub content_type: &'static str,
     /// The body.
     pub body: Bytes,
-    /// Where the browser is to go on.
+    /// The redirect URL.
     pub location: Option<String>,
-    /// It is the same for good, by its address.
+    /// Whether the response at this URL is immutable.
     pub is_constant: bool,
 }
 
-/// The members of a query or a form.
+/// The parameters of a query or a form.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Members(BTreeMap<String, String>);
 
@@ -74,7 +74,7 @@ impl Members {
         Self(form_urlencoded::parse(text).into_owned().collect())
     }
 
-    /// A member that says something.
+    /// A parameter's value, unless it is empty.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let value = self.0.get(name).map(String::as_str);
         value.filter(|value| !value.is_empty())
@@ -89,14 +89,14 @@ impl Members {
     }
 }
 
-/// The names in a path, without what encodes them.
+/// The percent-decoded segments of a path.
 pub(crate) fn segments(path: &str) -> Vec<String> {
     let parts = path.split('/').filter(|part| !part.is_empty());
     let decoded = parts.map(|part| percent_decode_str(part).decode_utf8_lossy());
     decoded.map(Cow::into_owned).collect()
 }
 
-/// A name as it stands in a path.
+/// Percent-encodes a name as a path segment.
 pub(crate) fn in_path(name: &str) -> String {
     utf8_percent_encode(name, IN_PATH).to_string()
 }
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_comes_back_out_of_a_path() {
+    fn name_round_trips_through_path() {
         for name in ["orders.fifo", "a/b", "<script>", "später", "100%"] {
             let path = format!("/queues/{}", in_path(name));
             assert_eq!(segments(&path), ["queues", name]);

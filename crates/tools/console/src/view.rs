@@ -1,6 +1,6 @@
-//! One look at the console: who looks at what, and how pages get the documents that they are made of.
+//! The context of one page request: the viewer, the scope, and access to documents.
 //!
-//! A document that does not come in time is replaced by the last one, and the page says from when that is.
+//! A document that does not arrive in time is replaced by the cached one, and the page shows its age.
 
 use std::any::{Any, type_name};
 use std::future::Future;
@@ -15,12 +15,12 @@ use crate::kept::Kept;
 use crate::request::{Members, ROOT, Request, Who, in_path};
 use crate::words;
 
-/// For how long a page waits for one document.
+/// How long a page waits for one document.
 const ASK_MAX: Duration = Duration::from_millis(2_500);
-/// The port that commands ask if nobody says another.
+/// The default endpoint of CLI commands.
 const ENDPOINT_DEFAULT: &str = "http://127.0.0.1:4566";
 
-/// What a page has at hand.
+/// The context that every page receives.
 pub(crate) struct View<'a> {
     pub(crate) request: &'a Request,
     pub(crate) query: Members,
@@ -29,7 +29,7 @@ pub(crate) struct View<'a> {
     pub(crate) now_ms: u64,
     pub(crate) documents: &'a dyn Documents,
     kept: &'a Kept,
-    /// Since when something is not known anew, and why.
+    /// The timestamp of each stale document on the page, and why it could not be refreshed.
     stale: Mutex<Vec<(u64, String)>>,
 }
 
@@ -100,7 +100,7 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The document of a view, for the scope that is looked at.
+    /// Fetches the document of a view for the selected scope.
     pub(crate) async fn ask<T: DeserializeOwned>(
         &self,
         view: &str,
@@ -122,7 +122,7 @@ impl<'a> View<'a> {
         parse(self.documents.ask(view, question).await?)
     }
 
-    /// The same of a view that is one for all accounts, with nothing added to the question.
+    /// Fetches a cluster-wide view, without adding the scope to the request.
     pub(crate) async fn ask_plain<T: DeserializeOwned>(
         &self,
         view: &str,
@@ -131,12 +131,12 @@ impl<'a> View<'a> {
         parse(within(self.documents.ask(view, question)).await?)
     }
 
-    /// What an action of AWS's API answers.
+    /// Calls an action of AWS's API.
     pub(crate) async fn call(&self, target: &str, request: Value) -> Result<Value, Refusal> {
         within(self.documents.call(target, &self.scope, request)).await
     }
 
-    /// What was asked for; or, if nobody has answered, what was answered before.
+    /// Caches a fetched document or, if its source is unavailable, returns the cached one.
     pub(crate) async fn or_before<T: Any + Send + Sync>(
         &self,
         name: &str,
@@ -165,7 +165,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The page shows what was known then, and says why.
+    /// Records that the page shows data from `at_ms`, and why.
     pub(crate) fn note_stale(&self, at_ms: u64, why: String) {
         self.stale
             .lock()
@@ -173,13 +173,13 @@ impl<'a> View<'a> {
             .push((at_ms, why));
     }
 
-    /// The oldest of what is shown though it could not be asked for anew.
+    /// The timestamp and reason of the oldest stale document on the page.
     pub(crate) fn stale(&self) -> Option<(u64, String)> {
         let stale = self.stale.lock().unwrap_or_else(PoisonError::into_inner);
         stale.iter().min_by_key(|(at_ms, _)| *at_ms).cloned()
     }
 
-    /// The address of a page that looks at the same account and region.
+    /// The URL of a page in the same account and region.
     pub(crate) fn link(&self, path: &[&str], query: &[(&str, &str)]) -> String {
         self.link_in(self.scope.region.as_str(), path, query)
     }
@@ -210,7 +210,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// A command of Levada's that says the same as this page.
+    /// Formats the `levada` command that is equivalent to this page.
     pub(crate) fn command(&self, words: &[&str]) -> String {
         let mut command = "levada".to_owned();
         for word in words {
@@ -226,7 +226,7 @@ impl<'a> View<'a> {
         command
     }
 
-    /// The same of one that is about the things of an account.
+    /// Like [`Self::command`], for a command that is scoped to an account.
     pub(crate) fn command_of(&self, words: &[&str]) -> String {
         let region = self.scope.region.as_str();
         let account = self.scope.account.to_string();
@@ -265,7 +265,7 @@ impl<'a> View<'a> {
         format!("arn:{}:sqs:{region}:{account}:{queue}", region.partition())
     }
 
-    /// Whether somebody has signed in, who can sign out.
+    /// The signed-in user, if any.
     pub(crate) fn user(&self) -> Option<&str> {
         match &self.request.who {
             Who::User(arn) => Some(arn),

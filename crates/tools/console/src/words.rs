@@ -1,4 +1,4 @@
-//! Figures, times and commands as people read them.
+//! Formats numbers, times and commands for display.
 
 use levada_types::calendar::date_of;
 use serde_json::Value;
@@ -8,7 +8,7 @@ const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// A duration: the largest unit of which there are two.
+/// Formats a duration in the largest unit that fits at least twice.
 pub fn age(ms: u64) -> String {
     match ms {
         0..SECOND => "under 1 s".to_owned(),
@@ -19,7 +19,7 @@ pub fn age(ms: u64) -> String {
     }
 }
 
-/// A number with a comma before each three digits.
+/// Formats a number with thousands separators.
 pub(crate) fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut said = String::with_capacity(digits.len() * 4 / 3);
@@ -32,12 +32,12 @@ pub(crate) fn count(number: u64) -> String {
     said
 }
 
-/// So many of something, in one word for one.
+/// Formats a count with the singular or plural noun.
 pub fn of(number: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(number), if number == 1 { one } else { many })
 }
 
-/// A rate of events in a second, as what can be imagined.
+/// Formats a rate per second in a readable unit.
 pub fn rate(per_s: f64) -> String {
     let per_s = per_s.abs();
     if per_s < 0.005 {
@@ -47,12 +47,12 @@ pub fn rate(per_s: f64) -> String {
     } else if per_s < 10.0 {
         format!("{per_s:.1}/s")
     } else {
-        // A rate is no exact figure.
+        // Rates are approximate, so round.
         format!("{}/s", count(per_s.round() as u64))
     }
 }
 
-/// Bytes.
+/// Formats a size in bytes.
 pub(crate) fn bytes(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
     if bytes < 1_024 {
@@ -74,7 +74,7 @@ pub(crate) fn time(at_ms: u64) -> String {
     format!("{date} {clock} UTC")
 }
 
-/// The same for machines.
+/// Formats a time as ISO 8601.
 pub(crate) fn iso(at_ms: u64) -> String {
     let (date, clock) = parts(at_ms);
     format!("{date}T{clock}Z")
@@ -91,7 +91,7 @@ fn parts(at_ms: u64) -> (String, String) {
     )
 }
 
-/// A word of a shell's command, which the shell takes as it is.
+/// Quotes a shell argument if necessary.
 pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
@@ -101,7 +101,7 @@ pub(crate) fn quoted(word: &str) -> String {
     }
 }
 
-/// A sentence with its first letter large, unless it begins with a name such as n2.
+/// Capitalizes a sentence, unless it starts with a name such as n2.
 pub(crate) fn capital(said: &str) -> String {
     let first = said.split(' ').next().unwrap_or_default();
     if first.contains(|c: char| !c.is_alphabetic()) {
@@ -112,7 +112,7 @@ pub(crate) fn capital(said: &str) -> String {
     first.chain(chars).collect()
 }
 
-/// The beginning of a long text, in one line.
+/// Truncates a text to one line.
 pub fn beginning(text: &str, chars_max: usize) -> String {
     let mut chars = text.chars().map(|c| if c.is_control() { ' ' } else { c });
     let mut begin: String = chars.by_ref().take(chars_max).collect();
@@ -122,7 +122,7 @@ pub fn beginning(text: &str, chars_max: usize) -> String {
     begin
 }
 
-/// The beginning of a long text with its lines, and how much is left.
+/// Truncates a text, preserving its line breaks, and states how much was omitted.
 pub(crate) fn cut(text: &str, chars_max: usize) -> String {
     match text.char_indices().nth(chars_max) {
         Some((at, _)) => format!(
@@ -139,7 +139,7 @@ pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// A text in a document; anything else as JSON has it.
+/// A JSON string's content, or any other value as JSON.
 pub(crate) fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_told_in_what_people_use() {
+    fn numbers_use_readable_units() {
         assert_eq!(
             [0, 59_000, 120_000, 7_200_000, 200_000_000].map(age),
             ["under 1 s", "59 s", "2 min", "2 h", "2 days"]
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shell_takes_words_as_they_are() {
+    fn shell_arguments_are_quoted() {
         assert_eq!(quoted("orders.fifo"), "orders.fifo");
         assert_eq!(quoted("it's $HOME"), r"'it'\''s $HOME'");
         assert_eq!(quoted(""), "''");

@@ -1,5 +1,4 @@
-//! Pages made of fixed documents: what is wrong is said, what strangers have sent is text, and what is not known any more is shown
-//! with its time.
+//! Renders pages from fixed documents, and checks findings, escaping and the display of stale data.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 
 const SCRIPT: &str = "<script>alert(1)</script>";
 
-/// Documents by view, and what was asked for.
+/// Documents by view, and the recorded requests.
 #[derive(Default)]
 struct Fixed {
     documents: Mutex<BTreeMap<&'static str, Result<Value, Refusal>>>,
@@ -21,7 +20,7 @@ struct Fixed {
 }
 
 impl Fixed {
-    /// A node without anything.
+    /// A node without resources.
     fn new() -> Self {
         let fixed = Self::default();
         for (view, document) in [
@@ -114,7 +113,7 @@ fn text(answer: &Answer) -> String {
     String::from_utf8(answer.body.to_vec()).unwrap()
 }
 
-/// Says in which order these stand in a page.
+/// Asserts that the texts appear in the page in this order.
 fn assert_in_order(page: &str, said: &[&str]) {
     let mut rest = page;
     for words in said {
@@ -126,7 +125,7 @@ fn assert_in_order(page: &str, said: &[&str]) {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
+async fn findings_are_listed_worst_first_with_next_step() {
     let (console, documents) = (Console::new(false), Fixed::new());
     let (_, well) = page(&console, &documents, "").await;
     assert!(well.contains("<h1>No problems found</h1>"), "{well}");
@@ -157,7 +156,7 @@ async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
 }
 
 #[tokio::test]
-async fn a_node_that_nobody_hears_is_told_though_the_doctor_waits_for_it() {
+async fn unreachable_node_is_reported_while_doctor_is_waiting() {
     let documents = Fixed::new();
     let silent = json!({ "node": "n2", "state": "silent", "peer_address": "b:7100" });
     documents.put(
@@ -181,7 +180,7 @@ async fn a_node_that_nobody_hears_is_told_though_the_doctor_waits_for_it() {
 }
 
 #[tokio::test]
-async fn what_strangers_have_sent_is_text() {
+async fn untrusted_content_is_escaped() {
     let (console, documents) = (Console::new(true), Fixed::new());
     let message = json!({
         "partition": 1, "position": 2, "receive_count": 3, "message_id": SCRIPT, "sent_at_ms": 1, "body": SCRIPT, "group": SCRIPT,
@@ -222,8 +221,8 @@ async fn what_strangers_have_sent_is_text() {
 }
 
 #[tokio::test]
-async fn what_nobody_answers_is_shown_as_it_was() {
-    // With its commas: every page has the time, in which any bare digits come up.
+async fn cached_document_is_shown_when_source_is_unavailable() {
+    // Include the commas, because bare digits could also match the time that every page shows.
     const WAITING: &str = "7,654,321";
     let (console, documents) = (Console::new(false), Fixed::new());
     documents.put(
@@ -248,14 +247,14 @@ async fn what_nobody_answers_is_shown_as_it_was() {
     // A topic of the same name has no cached document.
     documents.refuse("topics/show", 503, "no leader answers");
     assert_eq!(page(&console, &documents, "/topics/orders").await.0, 503);
-    // Who may not look is not shown what was seen before.
+    // A viewer without permission must not see the cached document.
     documents.refuse("queues/show", 403, "not allowed");
     let (status, refused) = page(&console, &documents, "/queues/orders").await;
     assert!(status == 403 && !refused.contains(WAITING), "{refused}");
 }
 
 #[tokio::test]
-async fn a_form_does_nothing_where_changes_are_off() {
+async fn read_only_console_rejects_forms() {
     let documents = Fixed::new();
     let purge = request("/queues/orders", Some("do=purge&name=orders"));
     let answer = Console::new(false).answer(&purge, &documents).await;
@@ -320,7 +319,7 @@ async fn redrive_forms_accept_plain_message_ids() {
 }
 
 #[tokio::test]
-async fn a_stranger_gets_the_form_to_sign_in_and_nothing_else() {
+async fn signed_out_viewer_gets_only_sign_in_form() {
     let documents = Fixed::new();
     let stranger = Request {
         who: Who::Stranger(Some("wrong".to_owned())),
@@ -343,7 +342,7 @@ async fn a_stranger_gets_the_form_to_sign_in_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn links_keep_to_the_region_that_is_looked_at() {
+async fn links_preserve_selected_region() {
     let (console, documents) = (Console::new(false), Fixed::new());
     documents.put(
         "topology/queues",

@@ -1,4 +1,4 @@
-//! Alarms, those that are on first; and of one, why it is in its state, and what happened to it.
+//! The list of alarms, firing ones first, and an alarm's state, reason and history.
 
 use levada_admin_model::alarms::{Alarm, AlarmDetails, AlarmList};
 use maud::{Markup, html};

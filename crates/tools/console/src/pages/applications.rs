@@ -1,4 +1,4 @@
-//! Applications on streams; and of one, what it does, what keeps it from it, and its results as they move.
+//! The list of stream applications, and an application's state, errors and live results.
 
 use levada_admin_model::applications::{Application, ApplicationDetails, ApplicationList};
 use maud::html;
@@ -12,9 +12,9 @@ use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::words;
 
-/// Streams of results that a page draws.
+/// Maximum output streams that a page charts.
 const OUTPUTS_MAX: usize = 3;
-/// What was done lately.
+/// Maximum recent operations that a page lists.
 const OPERATIONS_MAX: usize = 8;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {

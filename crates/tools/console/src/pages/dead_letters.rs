@@ -1,4 +1,4 @@
-//! Dead letters: which queues have some; and of one, what they have in common, and the way back.
+//! The list of dead-letter queues, and a queue's messages grouped by cause, with the redrive forms.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,9 +21,9 @@ use crate::topology::links;
 use crate::view::{View, parse};
 use crate::{inventory, words};
 
-/// Messages that are put into groups; the broker shows no more at a time.
+/// The number of messages that are grouped, which is the broker's limit per request.
 const LOOKED_AT: u64 = 100;
-/// Messages of a group that are shown at first.
+/// Messages of a group that are shown initially.
 const OF_GROUP: usize = 5;
 /// Characters of a body in the list.
 const BODY_CHARS_MAX: usize = 160;
@@ -164,7 +164,7 @@ pub(crate) async fn page(
     })
 }
 
-/// What the functions say that work on the queues which the letters came from.
+/// The errors of the functions that consume the source queues.
 fn workers(view: &View<'_>, functions: Option<&FunctionList>, sources: &[String]) -> Vec<Markup> {
     let mut said = Vec::new();
     for function in functions
@@ -226,7 +226,7 @@ struct MoveTask {
     started_timestamp: Option<u64>,
 }
 
-/// How far a task is that sends letters back, or how it ended.
+/// The progress or result of a redrive task.
 fn progress(view: &View<'_>, task: &MoveTask) -> Markup {
     let moved = task.approximate_number_of_messages_moved;
     let whole = task.approximate_number_of_messages_to_move.max(moved);
@@ -336,7 +336,7 @@ fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Messa
     }
 }
 
-/// What becomes of a form of the page. The browser goes on where this says.
+/// Executes a form of this page, and returns the redirect URL.
 pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, Refusal> {
     let mut input = Submission::new(view, None);
     if input.selected.iter().any(|id| !id.contains(':')) {

@@ -1,4 +1,4 @@
-//! Delivery streams; and of one, what waits and what its destination says against it.
+//! The list of delivery streams, and a delivery stream's backlog and destination errors.
 
 use levada_admin_model::firehose::{DeliveryStreamDetails, DeliveryStreamList};
 use levada_admin_model::topology::Kind;

@@ -1,4 +1,4 @@
-//! Functions; and of one, who runs it, what each queue and stream has for it, why one does not go on, and its logs.
+//! The list of functions, and a function's workers, event sources, errors and logs.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

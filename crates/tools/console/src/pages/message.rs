@@ -1,4 +1,4 @@
-//! One message: its body in several forms, what else is stored of it, and the command that sends it again.
+//! One message: its body in several formats, its metadata, and the command that resends it.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -19,12 +19,12 @@ use crate::words;
 
 /// Characters of a body that are shown at first.
 const SHOWN_MAX: usize = 20_000;
-/// Bytes from which on a body is shown without looking for words in it.
+/// The size in bytes above which a body is shown without text direction and word breaking.
 const LONG_MIN: usize = 100_000;
-/// Bytes of a body that a command is made of, and that can be edited here.
+/// Maximum size of a body that can be edited or included in a command.
 const EDITED_MAX: usize = 64 * 1_024;
 
-/// The message that waits there.
+/// Finds the message at a position in a queue.
 async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, Refusal> {
     let gone = || Refusal {
         status: 404,
@@ -112,7 +112,7 @@ pub(crate) async fn page(
     })
 }
 
-/// Why it is where it is.
+/// Explains why the message is in a dead-letter queue.
 fn why(view: &View<'_>, message: &Message, source: &str, handler_error: Option<String>) -> Markup {
     html! {
         div.reason {
@@ -202,7 +202,7 @@ fn attributes(message: &Message) -> Markup {
     }
 }
 
-/// The body, in the form that was asked for.
+/// Renders the body in the selected format.
 fn shown(view: &View<'_>, queue: &str, at: &str, body: &str) -> Markup {
     let (envelope, json) = (Envelope::parse(body), indented(body));
     let forms = [
@@ -236,7 +236,7 @@ fn shown(view: &View<'_>, queue: &str, at: &str, body: &str) -> Markup {
         .map(|(at, _)| at)
         .filter(|_| view.query.get("all").is_none());
     let shown = &text[..cut.unwrap_or(text.len())];
-    // A browser takes ten seconds to find the direction and the words of a megabyte.
+    // A browser needs ten seconds for the text direction and word breaks of a megabyte.
     let is_long = shown.len() > LONG_MIN;
     html! {
         nav.tabs aria-label="Body format" {
@@ -255,7 +255,7 @@ fn shown(view: &View<'_>, queue: &str, at: &str, body: &str) -> Markup {
     }
 }
 
-/// The command that sends the same to a queue.
+/// The command that sends an identical message to a queue.
 fn command(view: &View<'_>, queue: &str, message: &Message) -> String {
     let url = view.queue_url(queue);
     let body = message.body.as_deref().unwrap_or_default();

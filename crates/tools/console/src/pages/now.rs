@@ -1,4 +1,4 @@
-//! The first page: what is wrong now, worst first, and what to do about it.
+//! The overview: current findings, worst first, with their remedies.
 
 use levada_admin_model::doctor::Diagnosis;
 use levada_admin_model::similar;
@@ -17,7 +17,7 @@ use crate::words;
 /// The smallest number of similar findings that are collapsed.
 const GROUP_MIN: usize = 4;
 
-/// The page, and how much is wrong.
+/// Renders the page, and returns it with the finding counts.
 pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
     let doctor = view.or_before("doctor", view.ask_plain::<Diagnosis>("doctor", json!({})));
     let checks = view.ask::<Checks>("topology/checks", json!({ "allow_stale": true }));
@@ -155,7 +155,7 @@ fn one(trouble: &Trouble, others: &[&Trouble]) -> Markup {
     }
 }
 
-/// What is true whether or not something is wrong.
+/// Summary statistics, which are shown with or without findings.
 fn figures(view: &View<'_>, queues: Option<&QueueTotals>, status: Option<&Status>) -> Markup {
     let members = status
         .map(|status| status.members.len())

@@ -12,7 +12,7 @@ use crate::widgets::document;
 use crate::widgets::payload::{self, Envelope};
 use crate::words;
 
-/// Entries that are looked for, the newest of which are shown.
+/// Maximum pages of entries that are fetched. The newest entries are shown.
 const PAGES_MAX: usize = 4;
 const SHOWN_MAX: usize = 200;
 

@@ -1,4 +1,4 @@
-//! What several pages show in the same way.
+//! Components that several pages share.
 
 use maud::{Markup, html};
 
@@ -6,7 +6,7 @@ use crate::documents::Refusal;
 use crate::view::View;
 use crate::words;
 
-/// A figure, or a mark that its leader did not answer.
+/// A count, or a placeholder if its partition's leader did not respond.
 pub(crate) fn figure(value: Option<u64>) -> Markup {
     html! {
         @match value {
@@ -16,17 +16,17 @@ pub(crate) fn figure(value: Option<u64>) -> Markup {
     }
 }
 
-/// An age; nothing, if there is nothing that could be old.
+/// An age, if there is one.
 pub(crate) fn age(ms: Option<u64>) -> Markup {
     html! { @match ms { Some(ms) => { (words::age(ms)) } None => { span.soft { "–" } } } }
 }
 
-/// A large figure with its name.
+/// A large number with its label.
 pub(crate) fn tile(name: &str, value: &Markup, more: &Markup) -> Markup {
     html! { div.tile { dt { (name) } dd { (value) } dd.soft { (more) } } }
 }
 
-/// Says instead of a part of the page why it is not there.
+/// The error that replaces a section that failed to load.
 pub(crate) fn refused(what: &str, refusal: &Refusal) -> Markup {
     html! { p.refused { strong { (what) " could not be loaded: " } (refusal.why) } }
 }
@@ -55,7 +55,7 @@ pub(crate) fn pager(
     }
 }
 
-/// The head of a column by which the list can be sorted.
+/// The header of a sortable column.
 pub(crate) fn sorted_by(name: &str, link: &str, is_it: bool) -> Markup {
     html! {
         th.number aria-sort=[is_it.then_some("descending")] {

@@ -1,4 +1,4 @@
-//! One queue: what it holds, where it fails, and its messages, looked at without being taken.
+//! One queue: its counts, failures and messages, which are peeked without being received.
 
 use levada_admin_model::queues::{Message, Peek, QueueDetails, State};
 use levada_admin_model::topology::Kind;
@@ -153,7 +153,7 @@ pub(crate) fn state(view: &View<'_>, queue: &str, message: &Message) -> Markup {
     }
 }
 
-/// How often something was received.
+/// Formats a receive count.
 pub(crate) fn times(count: u64) -> String {
     match count {
         0 => "never".to_owned(),
@@ -162,7 +162,7 @@ pub(crate) fn times(count: u64) -> String {
     }
 }
 
-/// Where a message is, as its address has it.
+/// A message's position, as it appears in its URL.
 pub(crate) fn place(message: &Message) -> String {
     format!("{}:{}", message.partition, message.position)
 }

@@ -1,4 +1,4 @@
-//! All queues, by what matters first: the age of the oldest message, or how fast they grow.
+//! The list of queues, sortable by the age of the oldest message or by growth rate.
 
 use levada_admin_model::topology::Node;
 use maud::{Markup, html};

@@ -1,4 +1,5 @@
-//! The result of a query as it moves: of a stream that it writes into, the latest row of each key, and figures over time.
+//! The live result of a query, read from its output stream: the latest row of each key, and a chart of its numeric
+//! columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,38 +16,38 @@ use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::words::{self, list, text};
 
-/// How far a page looks back: the longest of these whose rows can all be read.
+/// The time spans to try. A page shows the longest whose rows can all be read.
 const SPANS_MS: [u64; 3] = [15 * 60 * 1_000, 60 * 1_000, 5 * 1_000];
-/// Shards that are read, and records of each.
+/// Maximum shards that are read.
 const SHARDS_MAX: usize = 4;
 const RECORDS_MAX: u64 = 2_000;
-/// Rows of the table, and lines of the drawing.
+/// Maximum rows in the table.
 const ROWS_MAX: usize = 50;
 const LINES_MAX: usize = 5;
-/// Numbers from here on are times in milliseconds: the first is of 2001.
+/// Numbers from this value on (the year 2001) are treated as times in milliseconds.
 const TIME_MS_MIN: f64 = 1e12;
 /// The last time that a chart can show, in the year 9999.
 const TIME_MS_MAX: u64 = 253_402_300_799_999;
 
-/// A record that is a JSON object, and when it came.
+/// A record that is a JSON object, with its arrival time.
 #[derive(Clone, Debug, PartialEq)]
 struct Row {
     at_ms: u64,
     fields: Map<String, Value>,
 }
 
-/// What rows say, once it is known which field is what.
+/// The rows, after their columns have been classified.
 #[derive(Debug, Default, PartialEq)]
 struct Moving {
     /// All fields, in order.
     columns: Vec<String>,
-    /// Those whose values are figures.
+    /// The numeric columns.
     figures: Vec<String>,
-    /// The figure that is drawn.
+    /// The column that is charted.
     drawn: Option<String>,
     /// The latest row of each key.
     latest: Vec<Map<String, Value>>,
-    /// By key, what is drawn: times and figures.
+    /// The points of each key: times and values.
     lines: Vec<(String, Vec<(u64, f64)>)>,
 }
 
@@ -65,7 +66,7 @@ pub(crate) async fn page(view: &View<'_>, stream: &str) -> Result<Page, Refusal>
     })
 }
 
-/// The same as a part of another page.
+/// Renders the result as a section of another page.
 pub(crate) async fn section(view: &View<'_>, stream: &str) -> Markup {
     let Found {
         rows,
@@ -88,11 +89,11 @@ pub(crate) async fn section(view: &View<'_>, stream: &str) -> Markup {
     }
 }
 
-/// What came lately.
+/// The recent records of a stream.
 struct Found {
     /// The oldest first.
     rows: Vec<Row>,
-    /// Records that are none.
+    /// The number of records that are not JSON objects.
     others: u64,
     span_ms: u64,
 }
@@ -115,7 +116,7 @@ async fn rows(view: &View<'_>, stream: &str) -> Result<Found, Refusal> {
         span_ms = span;
         let read = open.iter().map(|shard| read(view, stream, shard, span));
         answers = futures::future::try_join_all(read).await?;
-        // Else there is more than fits, and what is new would be missing.
+        // Otherwise the span has more records than fit, and the newest would be missing.
         if answers
             .iter()
             .all(|answer| answer["MillisBehindLatest"] == 0)
@@ -147,7 +148,7 @@ async fn rows(view: &View<'_>, stream: &str) -> Result<Found, Refusal> {
     })
 }
 
-/// What a shard got in that time, as far as it fits into an answer.
+/// Reads a shard's records of a time span, up to one response.
 async fn read(
     view: &View<'_>,
     stream: &str,
@@ -165,7 +166,7 @@ async fn read(
     view.call("Kinesis_20131202.GetRecords", request).await
 }
 
-/// The time that a value says, in milliseconds since 1970: `2026-12-24 10:00:00.5`, with a T and a Z if wanted, or a number.
+/// Parses a time into milliseconds since 1970: a number, or `2026-12-24 10:00:00.5` with an optional T and Z.
 fn time(value: &Value) -> Option<u64> {
     if let Some(number) = value.as_f64() {
         return (number >= TIME_MS_MIN).then_some(number as u64);
@@ -186,7 +187,7 @@ fn time(value: &Value) -> Option<u64> {
 }
 
 impl Moving {
-    /// `wanted` is the figure that somebody wants to see drawn.
+    /// `requested` is the column that the user selected for the chart.
     fn of(rows: Vec<Row>, wanted: Option<&str>) -> Self {
         let mut columns: Vec<String> = Vec::new();
         for name in rows.iter().flat_map(|row| row.fields.keys()) {
@@ -208,7 +209,7 @@ impl Moving {
         let keys: Vec<&String> = columns.iter().filter(is_key).collect();
         let wanted = wanted.and_then(|name| figures.iter().find(|figure| *figure == name));
         let drawn = wanted.or(figures.last()).cloned();
-        // By the first time that a row has; or else by when it came.
+        // Use the row's first time column, or else its arrival time.
         let at = |row: &Row| times.first().and_then(|name| time(row.fields.get(*name)?));
         let mut latest: BTreeMap<String, (u64, Map<String, Value>)> = BTreeMap::new();
         let mut lines: BTreeMap<String, BTreeMap<u64, f64>> = BTreeMap::new();
@@ -223,7 +224,7 @@ impl Moving {
                 .as_ref()
                 .and_then(|name| row.fields.get(name)?.as_f64());
             if let Some(figure) = figure {
-                // A row that comes again takes the place of the one before.
+                // A repeated row replaces the earlier one.
                 lines.entry(key.clone()).or_default().insert(at_ms, figure);
             }
             let known = latest
@@ -332,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_row_of_each_key_is_shown_and_its_figures_are_drawn() {
+    fn latest_row_per_key_is_shown_and_numbers_are_charted() {
         let rows = vec![
             row(
                 1,
@@ -342,7 +343,7 @@ mod tests {
                 2,
                 json!({"page": "b", "since": "1970-01-01 00:01:00", "views": 9}),
             ),
-            // Told again, and a later minute.
+            // An update of an earlier row, and a later minute.
             row(
                 3,
                 json!({"page": "a", "since": "1970-01-01 00:01:00", "views": 4}),
@@ -371,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_as_flink_writes_them() {
+    fn flink_time_formats_are_parsed() {
         for (value, at_ms) in [
             (json!("1970-01-02 00:00:01.5"), Some(86_401_500)),
             (json!("1970-01-01T01:00:00Z"), Some(3_600_000)),

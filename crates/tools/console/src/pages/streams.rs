@@ -1,4 +1,4 @@
-//! Streams; and of one, who reads it and how far behind, its shards, and records from a position.
+//! The list of streams, and a stream's consumers, lag, shards and records.
 
 mod consumers;
 
@@ -158,7 +158,7 @@ struct Record {
     approximate_arrival_timestamp: Option<f64>,
 }
 
-/// A page of records from a place that somebody has written.
+/// A page of records from a position that the user entered.
 async fn records(
     view: &View<'_>,
     stream: &str,
@@ -181,7 +181,7 @@ async fn records(
     parse(view.call("Kinesis_20131202.GetRecords", request).await?)
 }
 
-/// What `GetShardIterator` takes for it.
+/// Converts the entered position to the parameters of `GetShardIterator`.
 fn place(from: &str, now_ms: u64) -> Option<Value> {
     let from = from.trim().trim_end_matches("ago").trim_end();
     if from == "start" {
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_read_as_people_write_it() {
+    fn entered_position_is_parsed() {
         let kind = |from| {
             place(from, 7_200_000).map(|place| {
                 (

@@ -1,4 +1,4 @@
-//! Topics; and of one, who has subscribed, whom it does not reach and what that one said, and who would get a message.
+//! The list of topics, and a topic's subscriptions, delivery errors and filter test.
 
 use levada_admin_model::topics::{Failing, FilterTest, Subscription, TopicDetails, TopicList};
 use levada_admin_model::topology::Kind;
@@ -12,7 +12,7 @@ use crate::layout::{Page, empty, scope_members};
 use crate::view::View;
 use crate::{chart, words};
 
-/// Characters of an answer that an endpoint gave.
+/// Maximum characters of an endpoint's response.
 const ANSWER_CHARS_MAX: usize = 2_000;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
@@ -64,7 +64,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     })
 }
 
-/// The link to what comes behind a page of a list by name.
+/// The link to the next page of a list that is sorted by name.
 pub(crate) fn later(view: &View<'_>, path: &[&str], after: Option<&str>) -> Markup {
     html! {
         @if let Some(after) = after {
@@ -162,7 +162,7 @@ fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest
     }
 }
 
-/// Who would get the message that the address has.
+/// Tests which subscriptions would receive the sample message in the URL.
 async fn tried(view: &View<'_>, name: &str) -> Result<FilterTest, Refusal> {
     let attributes = view.query.get("attributes").unwrap_or("{}");
     let attributes: Value = serde_json::from_str(attributes).map_err(|error| Refusal {

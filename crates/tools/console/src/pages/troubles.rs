@@ -10,14 +10,14 @@ use crate::topology::links;
 use crate::view::View;
 use crate::words;
 
-/// How bad it is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {
     /// Something does not work.
     Problem,
-    /// Somebody should see to it.
+    /// Needs attention.
     Warning,
-    /// Good to know.
+    /// Informational.
     Note,
 }
 
@@ -37,16 +37,16 @@ impl Similarity {
     }
 }
 
-/// Something that is wrong.
+/// A finding, prepared for display.
 #[derive(Debug)]
 pub(crate) struct Trouble {
     pub(crate) severity: Severity,
-    /// Among those that are as bad: the larger the worse.
+    /// Orders findings of equal severity; higher is worse.
     pub(crate) weight: u64,
     pub(crate) similarity: Similarity,
     pub(crate) what: Markup,
     pub(crate) why: String,
-    /// The next step: what it is called, and where.
+    /// The label and URL of the next step.
     pub(crate) next: (String, String),
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn of_cluster(view: &View<'_>, findings: &Diagnosis) -> Vec<Trouble> 
             _ => return None,
         };
         let said = &finding.text;
-        // The doctor puts what to do behind a semicolon, or after the first sentence.
+        // The doctor puts the remedy after a semicolon or after the first sentence.
         let cut = said.find("; ").or_else(|| said.find(". "));
         let (what, why) = cut.map_or((said.as_str(), ""), |at| (&said[..at], &said[at + 2..]));
         let is_outbox = finding.area == "outbox";
@@ -74,7 +74,7 @@ pub(crate) fn of_cluster(view: &View<'_>, findings: &Diagnosis) -> Vec<Trouble> 
         };
         Some(Trouble {
             severity,
-            // A cluster that is not well is why the rest is not.
+            // Cluster problems come first, because they cause the others.
             weight: if is_outbox { 0 } else { u64::MAX },
             similarity: Similarity::of_text(said),
             what: said_with_code(&words::capital(what)),
@@ -101,7 +101,7 @@ fn resource_link(view: &View<'_>, node: &Node) -> Option<(String, String)> {
     (node.kind != Kind::External).then(|| (label, links::resource(&owner, node)))
 }
 
-/// Members that this node does not hear, as far as the doctor has not told of them: it waits for each of them.
+/// Reports the unreachable members that the doctor, which waits for each of them, has not reported yet.
 pub(crate) fn of_members(view: &View<'_>, status: &Status, findings: &[Finding]) -> Vec<Trouble> {
     let names = status.names();
     let is_reported = |node: &str| {
@@ -127,7 +127,7 @@ pub(crate) fn of_members(view: &View<'_>, status: &Status, findings: &[Finding])
     silent.map(trouble).collect()
 }
 
-/// A sentence in which commands stand between backticks.
+/// Renders a sentence, with the text between backticks as code.
 pub(crate) fn said_with_code(said: &str) -> Markup {
     html! { @for (n, part) in said.split('`').enumerate() { @if n % 2 == 1 { code { (part) } } @else { (part) } } }
 }

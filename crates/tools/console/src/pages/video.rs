@@ -1,4 +1,4 @@
-//! Cameras; and of one the picture, live or from a time on, with a way to keep a minute of it.
+//! The list of video streams, and a stream's live or recorded playback, with a one-minute clip download.
 
 use levada_admin_model::video::{VideoDetails, VideoList, VideoStream};
 use levada_types::calendar::BasicTime;
@@ -14,13 +14,13 @@ use crate::layout::{Page, empty, scope_members, time};
 use crate::view::{View, parse};
 use crate::words;
 
-/// What is loaded of the past at a time; the page's clock goes on from there.
+/// The duration of recorded video that is loaded at a time.
 const SHOWN_MS: u64 = 3_600_000;
-/// The longest fragment: one that began so long before may have what is wanted.
+/// The longest fragment. One that starts this much earlier may contain the requested time.
 const FRAGMENT_MS_MAX: u64 = 10_000;
-/// What is kept as a file.
+/// The duration of a downloaded clip.
 const CLIP_MS: u64 = 60_000;
-/// For how long a page can stay open: as long as AWS lets a session last.
+/// The lifetime of a playback session, which is AWS's maximum.
 const SESSION_SECS: u64 = 43_200;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
@@ -87,7 +87,7 @@ struct HlsSession {
     url: String,
 }
 
-/// A session of the player: what is shown, and the path of its first playlist.
+/// Creates an HLS session, and returns its path.
 async fn session(view: &View<'_>, name: &str, from_ms: Option<u64>) -> Result<String, Refusal> {
     let mut request = json!({
         "StreamName": name,
@@ -104,7 +104,7 @@ async fn session(view: &View<'_>, name: &str, from_ms: Option<u64>) -> Result<St
     }
     let answer = view.call("/GetHLSStreamingSessionURL", request).await?;
     let HlsSession { url } = parse(answer)?;
-    // By the address that the page came from, whatever the nodes are called elsewhere.
+    // Use the page's origin, whatever host name the node advertises.
     let path = url.find("/hls/").map_or("", |at| &url[at..]);
     Ok(path
         .rsplit_once('/')
@@ -112,7 +112,7 @@ async fn session(view: &View<'_>, name: &str, from_ms: Option<u64>) -> Result<St
         .to_owned())
 }
 
-/// The time that somebody wants to see: milliseconds since 1970, or what a field for dates gives.
+/// The requested playback time: milliseconds since 1970, or the value of a date input.
 fn wanted(view: &View<'_>) -> Option<u64> {
     let written = view.query.get("at").filter(|at| !at.is_empty())?;
     if let Ok(ms) = written.parse() {

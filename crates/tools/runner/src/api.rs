@@ -1,7 +1,7 @@
-//! The Lambda Runtime API, for one child on a port of its own: by the port it is known who asks.
+//! The Lambda Runtime API. Each child has its own port, which identifies the caller.
 //!
-//! It reads requests and hands them to the child's slot, which answers. The clients of AWS end when their connection breaks,
-//! so a child holds on to no supervisor that is gone.
+//! Requests are forwarded to the child's slot, which responds. AWS's runtime clients exit when their connection breaks,
+//! so a child does not outlive its supervisor.
 
 use std::convert::Infallible;
 use std::io;
@@ -35,35 +35,35 @@ const VERSION: &str = "/2018-06-01/runtime/";
 const ERROR_TYPE: &str = "lambda-runtime-function-error-type";
 const ERROR_BODY: &str = "lambda-runtime-function-error-body";
 
-/// An answer of the API.
+/// A Runtime API response.
 pub(crate) type Reply = Response<Full<Bytes>>;
 
-/// What a child asks for or says.
+/// A request from a child.
 #[derive(Debug)]
 pub(crate) enum Asked {
-    /// It is ready for an event.
+    /// The child is ready for an event.
     Next(oneshot::Sender<Reply>),
-    /// It is done with one.
+    /// The child has finished an event.
     Done {
         id: String,
         result: FunctionResult,
         reply: oneshot::Sender<Reply>,
     },
-    /// It cannot start.
+    /// The child failed to initialize.
     InitError(Bytes),
 }
 
-/// What a function made of an event.
+/// The result of an invocation.
 #[derive(Debug)]
 pub(crate) enum FunctionResult {
     Response(Bytes),
     /// In AWS's form, as the function's client wrote it.
     Error(Bytes),
-    /// More than a function may answer.
+    /// The result exceeds the size limit.
     TooLarge,
 }
 
-/// The open port of a child.
+/// A child's Runtime API listener.
 pub(crate) struct Api {
     address: SocketAddr,
     asked: mpsc::Receiver<Asked>,
@@ -72,7 +72,7 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// Opens a port for this machine alone.
+    /// Listens on a loopback port.
     pub(crate) async fn open() -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let (sender, asked) = mpsc::channel(REQUESTS_WAITING_MAX);
@@ -95,12 +95,12 @@ impl Api {
     pub(crate) async fn asked(&mut self) -> Asked {
         match self.asked.recv().await {
             Some(asked) => asked,
-            // The port is open as long as this is.
+            // The listener lives as long as `self`.
             None => std::future::pending().await,
         }
     }
 
-    /// What a child that has ended sent before; None once that was all.
+    /// Drains the requests of a child that has exited. Returns `None` when none are left.
     pub(crate) async fn rest(&mut self) -> Option<Asked> {
         self.close.notify_one();
         let rest = timeout(LAST_WORDS_MAX, self.asked.recv()).await;
@@ -108,7 +108,7 @@ impl Api {
     }
 }
 
-/// Takes connections until it is closed. They are served until they end, and end with this.
+/// Accepts connections until closed. Each is served until it ends or this task is dropped.
 async fn accept(listener: TcpListener, asked: mpsc::Sender<Asked>, close: Arc<Notify>) {
     let places = Arc::new(Semaphore::new(CHILD_CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
@@ -120,7 +120,7 @@ async fn accept(listener: TcpListener, asked: mpsc::Sender<Asked>, close: Arc<No
             accepted = listener.accept() => accepted,
             () = close.notified() => break,
         };
-        // A connection that ended before it was taken is its client's affair.
+        // Ignore a connection that closed before it was accepted.
         let Ok((stream, _)) = accepted else {
             continue;
         };
@@ -135,7 +135,7 @@ async fn accept(listener: TcpListener, asked: mpsc::Sender<Asked>, close: Arc<No
 }
 
 async fn serve(stream: TcpStream, asked: mpsc::Sender<Asked>) {
-    // Without it answers are only later.
+    // A failure only delays responses.
     let _ = stream.set_nodelay(true);
     let service = service_fn(|request| {
         let asked = asked.clone();
@@ -145,12 +145,12 @@ async fn serve(stream: TcpStream, asked: mpsc::Sender<Asked>) {
     http.max_buf_size(HEAD_BYTES_MAX)
         .header_read_timeout(None)
         .auto_date_header(false);
-    // A connection that breaks is a child that ended, which its slot hears by itself.
+    // A broken connection means that the child exited, which its slot detects separately.
     let _ = http.serve_connection(TokioIo::new(stream), service).await;
 }
 
 async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Reply {
-    // A page in a browser could ask here, too, and take an event away.
+    // A web page in a local browser could otherwise steal an event.
     if request.headers().contains_key(ORIGIN) || request.headers().contains_key("sec-fetch-site") {
         return refusal(
             StatusCode::FORBIDDEN,
@@ -166,7 +166,7 @@ async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Repl
         (&Method::POST, "init/error") => match read(body).await {
             Some((body, _)) => {
                 let said = Asked::InitError(body.unwrap_or_default());
-                // Nobody waits for an answer: the child ends now.
+                // The child exits now and needs no reply from its slot.
                 let _ = asked.send(said).await;
                 return accepted();
             }
@@ -202,13 +202,14 @@ async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Repl
     answered.await.unwrap_or_else(|_| broken())
 }
 
-/// The id, and what is said of it, in `invocation/ID/response`.
+/// Splits `invocation/ID/response` into the ID and the last segment.
 fn invocation(path: &str) -> Option<(&str, &str)> {
     let (id, kind) = path.strip_prefix("invocation/")?.split_once('/')?;
     matches!(kind, "response" | "error").then_some((id, kind))
 }
 
-/// Reads a body with what comes behind it. No body: it is too long, and was thrown away. None: it did not end.
+/// Reads a body and its trailers. The inner `None` means that it was too long and discarded; the outer, that it was
+/// incomplete.
 async fn read(mut body: Incoming) -> Option<(Option<Bytes>, HeaderMap)> {
     let (mut first, mut more) = (Bytes::new(), BytesMut::new());
     let (mut length, mut trailers) = (0, HeaderMap::new());
@@ -227,7 +228,7 @@ async fn read(mut body: Incoming) -> Option<(Option<Bytes>, HeaderMap)> {
         if length > ANSWER_BYTES_MAX {
             (first, more) = (Bytes::new(), BytesMut::new());
         } else if first.is_empty() {
-            // Most bodies are of one piece, which is not copied.
+            // Most bodies arrive in one chunk, which is not copied.
             first = data;
         } else {
             if more.is_empty() {
@@ -244,7 +245,7 @@ async fn read(mut body: Incoming) -> Option<(Option<Bytes>, HeaderMap)> {
     Some(((length <= ANSWER_BYTES_MAX).then_some(whole), trailers))
 }
 
-/// What is wrong, in AWS's form. A client may say it in headers only, or behind an answer that it had begun.
+/// Builds an error in AWS's format. A client may report it only in headers, or in the trailers of a partial response.
 fn error_body(headers: &HeaderMap, body: Bytes) -> Bytes {
     if !body.is_empty() {
         return body;
@@ -262,12 +263,12 @@ fn error_body(headers: &HeaderMap, body: Bytes) -> Bytes {
     )
 }
 
-/// A result was taken.
+/// The response to an accepted result.
 pub(crate) fn accepted() -> Reply {
     reply(StatusCode::ACCEPTED, r#"{"status":"OK"}"#.into())
 }
 
-/// A result of an invocation that is not under way, or no longer.
+/// The response to a result for an invocation that is not in flight.
 pub(crate) fn invalid_id() -> Reply {
     refusal(
         StatusCode::BAD_REQUEST,
@@ -276,7 +277,7 @@ pub(crate) fn invalid_id() -> Reply {
     )
 }
 
-/// A result that is too long.
+/// The response to an oversized result.
 pub(crate) fn too_large() -> Reply {
     refusal(
         StatusCode::PAYLOAD_TOO_LARGE,
@@ -306,7 +307,7 @@ fn refusal(status: StatusCode, kind: &str, message: &str) -> Reply {
     reply(status, body.to_string().into())
 }
 
-/// An answer in JSON.
+/// A JSON response.
 pub(crate) fn reply(status: StatusCode, body: Bytes) -> Reply {
     let mut reply = Response::new(Full::new(body));
     *reply.status_mut() = status;
@@ -333,7 +334,7 @@ mod tests {
         String::from_utf8(answer).unwrap()
     }
 
-    /// Takes one result, and says what it was.
+    /// Accepts one result and returns it with its ID.
     async fn result(api: &mut Api) -> (String, FunctionResult) {
         let Asked::Done { id, result, reply } = api.asked().await else {
             panic!("no result");
@@ -343,7 +344,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_chunked_answer_with_trailers_is_whole_or_an_error() {
+    async fn chunked_result_succeeds_unless_trailers_report_error() {
         let mut api = Api::open().await.unwrap();
         let mut stream = connect(&api).await;
         let head = "POST /2018-06-01/runtime/invocation/7/response HTTP/1.1\r\nhost: x\r\n\
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_header_may_have_a_megabyte() {
+    async fn one_megabyte_header_is_accepted() {
         let mut api = Api::open().await.unwrap();
         let mut stream = connect(&api).await;
         let cause = "x".repeat(1024 * 1024);
@@ -378,7 +379,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_too_large_is_read_to_its_end() {
+    async fn oversized_result_is_drained() {
         let mut api = Api::open().await.unwrap();
         let mut stream = connect(&api).await;
         for (surplus, is_large) in [(0, false), (1, true)] {
@@ -398,7 +399,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pages_in_browsers_and_other_paths_are_refused() {
+    async fn browser_requests_and_unknown_paths_are_rejected() {
         let api = Api::open().await.unwrap();
         for (request, status) in [
             (

@@ -1,4 +1,4 @@
-//! One child at work: the process, its port, its log and its memory, and one invocation after the other.
+//! One child: its process, Runtime API port, log and memory. It runs one invocation at a time.
 
 use std::collections::VecDeque;
 use std::os::unix::process::ExitStatusExt as _;
@@ -23,41 +23,41 @@ use crate::node::requests::{Done, Event};
 use crate::output::moment;
 use crate::process::{Process, exit_words};
 
-/// Why a child is no more.
+/// Why a child ended.
 #[derive(Debug, Error)]
 pub enum Ending {
-    /// Its client said why it cannot start.
+    /// The runtime client reported an initialization error.
     #[error("the function cannot start: {kind}: {message}")]
     Init {
         /// Such as `Runtime.ImportModuleError`.
         kind: String,
-        /// What is wrong.
+        /// The error message.
         message: String,
         /// The whole error, with its stack trace.
         payload: Bytes,
     },
-    /// It never asked for an event.
+    /// The process exited before it requested an event.
     #[error(
         "the function's process exited before requesting an event ({words}); check that the \
          command starts a Lambda runtime client, as in `python3 -m awslambdaric app.handler`",
         words = exit_words(*.0)
     )]
     Early(ExitStatus),
-    /// It had started.
+    /// The process exited after initialization.
     #[error("{words}", words = exit_words(*.0))]
     Exit(ExitStatus),
-    /// It had more memory than it may.
+    /// The process exceeded its memory limit.
     #[error(
         "the function's process was killed: it used {peak_mb} MB of memory, and the limit is \
          {memory_mb} MB (raise it with --memory or MemorySize)"
     )]
     Memory {
-        /// What it had.
+        /// The peak memory use.
         peak_mb: u64,
-        /// What it may have.
+        /// The memory limit.
         memory_mb: u64,
     },
-    /// An event took too long.
+    /// An invocation timed out.
     #[error(
         "the function's process was killed: an invocation exceeded the timeout (raise it with \
          --timeout)"
@@ -75,23 +75,23 @@ pub enum Ending {
 }
 
 impl Ending {
-    /// Whether somebody else has ended it, such as the system for want of memory. Then the command may be all right.
+    /// Whether the process was killed externally, such as by the OOM killer, so that the command may be correct.
     pub(crate) fn is_from_outside(&self) -> bool {
         matches!(self, Self::Early(status) if status.signal().is_some())
     }
 }
 
-/// What happens to a child next.
+/// The next event in a child's life.
 enum Turn {
     Asked(Asked),
     Ended(Ending),
 }
 
-/// What became of an event.
+/// The outcome of an invocation.
 pub(crate) enum Invoked {
-    /// It has a result. The child may have ended with it.
+    /// The invocation has a result. The child may have ended too.
     Done(Done, Option<Ending>),
-    /// The child ended before it got it.
+    /// The child ended before it received the event.
     Unseen(Event, Ending),
 }
 
@@ -102,15 +102,15 @@ pub(crate) struct Child {
     api: Api,
     log: Log,
     memory: Arc<Watched>,
-    /// Its requests for an event. Most clients have one; some ask by several processes.
+    /// The child's pending requests for an event. Most clients have one; multi-process clients have several.
     waiting: VecDeque<oneshot::Sender<Reply>>,
     started: Instant,
-    /// How long it took to start, until an event's report has said so.
+    /// The initialization time, until an invocation's report has included it.
     start_took: Option<Duration>,
 }
 
 impl Child {
-    /// Starts one in a slot.
+    /// Starts a child in a slot.
     pub(crate) async fn start(function: Arc<Function>, slot: usize) -> Result<Self, Ending> {
         let api = Api::open().await?;
         let (stream, task_root) = (
@@ -154,7 +154,7 @@ impl Child {
         &mut self.log
     }
 
-    /// Waits until it asks for its first event.
+    /// Waits until the child requests its first event.
     pub(crate) async fn ready(&mut self) -> Result<(), Ending> {
         self.memory.begin();
         let mut is_told = false;
@@ -196,7 +196,7 @@ impl Child {
         Ok(())
     }
 
-    /// Waits, without an event, until it ends.
+    /// Waits until an idle child ends.
     pub(crate) async fn ended(&mut self) -> Ending {
         loop {
             match self.turn().await {
@@ -206,10 +206,10 @@ impl Child {
         }
     }
 
-    /// Has it work on an event.
+    /// Runs an invocation.
     pub(crate) async fn invoke(&mut self, event: Event) -> Invoked {
         let header = event.id.clone();
-        // Nodes make ids of letters and digits.
+        // Nodes generate alphanumeric IDs.
         let id = header.to_str().unwrap_or_default();
         let (began, deadline, timeout) = (Instant::now(), event.deadline, event.timeout);
         let start = format!("START RequestId: {id} Version: {}", self.function.version);
@@ -233,12 +233,12 @@ impl Child {
                     if event.is_none() && of == id {
                         break (answer(result, reply), None);
                     }
-                    // Nobody who hears it is left if this fails.
+                    // An error means that the client has disconnected.
                     let _ = reply.send(api::invalid_id());
                 }
                 Ok(Turn::Asked(asked)) => self.idle(asked),
                 Ok(Turn::Ended(ending)) => {
-                    // It ended after its last answer, and has not seen this event.
+                    // The child ended after its last result, without receiving this event.
                     if let Some(event) = event {
                         return Invoked::Unseen(event, ending);
                     }
@@ -275,10 +275,10 @@ impl Child {
         Invoked::Done(done, ending)
     }
 
-    /// Asks the process to end, and ends it if it does not.
+    /// Sends SIGTERM, and kills the process if it does not exit.
     pub(crate) async fn end(mut self) {
         self.process.terminate();
-        // Dropped, it is killed.
+        // Dropping the child kills it.
         let _ = timeout(CHILD_END_MAX, self.ended()).await;
         self.log.catch_up();
     }
@@ -288,7 +288,7 @@ impl Child {
             biased;
             asked = self.api.asked() => Turn::Asked(asked),
             status = self.process.ended() => {
-                // What it has started would keep its connections open.
+                // The child's descendants would hold its connections open.
                 self.process.kill();
                 self.log.catch_up();
                 let status = if self.function.sandbox.is_some() { status.map(Sandbox::function_status) } else { status };
@@ -305,7 +305,7 @@ impl Child {
         }
     }
 
-    /// Takes a request that has nothing to do with an event.
+    /// Handles a request while no invocation is in flight.
     fn idle(&mut self, asked: Asked) {
         match asked {
             Asked::Next(reply) => self.waiting.push_back(reply),
@@ -314,14 +314,14 @@ impl Child {
         }
     }
 
-    /// Gives the event to whoever waits for one; keeps it if nobody does.
+    /// Delivers the event to a waiting request. Leaves it in `event` if there is none.
     fn hand_over(&mut self, event: &mut Option<Event>) {
         while let Some(given) = event.take() {
             let Some(waiting) = self.waiting.pop_front() else {
                 *event = Some(given);
                 return;
             };
-            // A connection that broke meanwhile has nobody who waits.
+            // The request's connection has closed meanwhile.
             if waiting.is_closed() {
                 *event = Some(given);
             } else {
@@ -330,7 +330,7 @@ impl Child {
         }
     }
 
-    /// What a child that has ended answered before.
+    /// The result that a child sent just before it ended, if any.
     async fn last_answer(&mut self, id: &str) -> Option<Result<Bytes, Bytes>> {
         self.waiting.clear();
         while let Some(asked) = self.api.rest().await {
@@ -366,7 +366,7 @@ impl Child {
     }
 }
 
-/// What a client that cannot start says of it.
+/// Parses a runtime client's initialization error.
 fn init(payload: Bytes) -> Ending {
     let said = serde_json::from_slice::<Value>(&payload).unwrap_or_default();
     let text = |key: &str| said[key].as_str().unwrap_or("unknown").to_owned();
@@ -377,7 +377,7 @@ fn init(payload: Bytes) -> Ending {
     }
 }
 
-/// Takes a result, and tells the function so.
+/// Accepts a result and acknowledges it to the function.
 fn answer(result: FunctionResult, reply: oneshot::Sender<Reply>) -> Result<Bytes, Bytes> {
     let (said, result) = match result {
         FunctionResult::Response(body) => (api::accepted(), Ok(body)),
@@ -392,12 +392,12 @@ fn answer(result: FunctionResult, reply: oneshot::Sender<Reply>) -> Result<Bytes
             )
         }
     };
-    // The result counts though its sender has ended.
+    // The result is valid even if its sender has exited.
     let _ = reply.send(said);
     result
 }
 
-/// What the caller of an event hears if the process ended.
+/// The error that the caller receives if the process ended.
 pub(crate) fn exit_error(id: &str, ending: &Ending) -> Bytes {
     let words = match ending {
         Ending::Exit(status) => exit_words(*status),
@@ -417,7 +417,7 @@ pub(crate) fn error(kind: &str, message: &str) -> Bytes {
         .into()
 }
 
-/// An event as the Runtime API has it.
+/// Formats an event as a Runtime API response.
 fn event_reply(event: Event) -> Reply {
     const ID: HeaderName = HeaderName::from_static("lambda-runtime-aws-request-id");
     const DEADLINE: HeaderName = HeaderName::from_static("lambda-runtime-deadline-ms");

@@ -19,7 +19,7 @@ use crate::output::Output;
 #[derive(Clone)]
 pub(crate) struct Function {
     pub(crate) name: String,
-    /// The version that is run: `$LATEST` if it is whatever nobody runs by itself.
+    /// The version that is run. `$LATEST` also covers all versions that are not run separately.
     pub(crate) version: String,
     /// A program and its arguments.
     pub(crate) command: Vec<OsString>,
@@ -104,8 +104,8 @@ impl Function {
         }
     }
 
-    /// What a child finds in its environment besides the supervisor's own: what was configured, then what AWS sets, which the
-    /// runtime clients want and cannot be configured otherwise.
+    /// A child's variables in addition to the supervisor's: the configured ones, then those that AWS sets, which
+    /// runtime clients require and which cannot be overridden.
     pub(crate) fn variables(&self, api: SocketAddr, log_stream: &str) -> Vec<(String, String)> {
         let (directory, home) = match (&self.sandbox, &self.task_root) {
             (Some(_), _) => (TASK_ROOT.into(), Some("/tmp".into())),

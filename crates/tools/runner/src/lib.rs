@@ -1,14 +1,14 @@
-//! Runs functions written for AWS Lambda as plain processes, without containers, and brings them the invocations of a broker.
+//! Runs AWS Lambda functions as plain processes, without containers, and delivers a broker's invocations to them.
 //!
-//! It is a client of the broker and knows nothing of how that works. Each slot has one child, and one way to the nodes; a node
-//! may come and go, and a child too, without the other hearing of it. No child outlives the supervisor.
+//! This crate is only a client of the broker. Each slot has one child and one channel to the nodes. Nodes and children
+//! can restart independently of each other. No child outlives the supervisor.
 //!
-//! - `slot` keeps a child alive and brings it events; `child` has it work on them.
-//! - `api` is the Lambda Runtime API, `process`, `log` and `memory` are what else a child is made of.
+//! - `slot` restarts a child and fetches its events; `child` runs them.
+//! - `api` is the Lambda Runtime API; `process`, `log` and `memory` manage a child's resources.
 //! - `host` runs uploaded code for `levada functions host`, with the runtime clients in `runtimes/`.
-//! - `node` asks the broker. `limits` has every bound.
+//! - `node` sends requests to the broker. `limits` has all limits.
 //!
-//! The binary's `levada functions run` calls [`run`], and [`become_child`] in each child before it is the function.
+//! `levada functions run` calls [`run`], and each child calls [`become_child`] to execute the function.
 
 mod api;
 mod child;

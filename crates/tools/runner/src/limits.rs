@@ -2,71 +2,72 @@
 
 use std::time::Duration;
 
-/// Characters of a function's name, as AWS has it.
+/// Maximum characters in a function name (an AWS limit).
 pub(crate) const NAME_CHARS_MAX: usize = 64;
-/// Children of one supervisor. Each is a process with memory of its own.
+/// Maximum children of one supervisor. Each is a separate process.
 pub const CONCURRENCY_MAX: usize = 1_000;
 
-/// Bytes of a function's answer: AWS's 6 MiB, and the 100 bytes that it adds.
+/// Maximum size of a function's response: AWS's 6 MiB plus the 100 bytes that it adds.
 pub(crate) const ANSWER_BYTES_MAX: usize = 6 * 1024 * 1024 + 100;
-/// Bytes of a longer answer that are read and thrown away, so that its sender hears why it is not taken.
+/// Bytes of an oversized response that are read and discarded, so that its sender receives the error.
 pub(crate) const ANSWER_DISCARDED_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Bytes of the head of a function's request. Java's and Node's clients send the causes of an error in a header of up to
 /// 1 MiB.
 pub(crate) const HEAD_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Requests of one child that wait to be looked at. A child has a few connections, and one request on each.
+/// Maximum queued requests of one child, which has a few connections with one request each.
 pub(crate) const REQUESTS_WAITING_MAX: usize = 64;
-/// Connections that one child has at one time: one, or a few where it answers by many threads.
+/// Maximum connections of one child. A multi-threaded child has a few.
 pub(crate) const CHILD_CONNECTIONS_MAX: usize = 64;
 
 /// Time to connect to a node.
 pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(5);
-/// How often both ends of a connection say that they are there.
+/// How often both ends of a connection send a heartbeat.
 pub(crate) const BEAT_EVERY: Duration = Duration::from_secs(10);
-/// How long a node may say nothing.
+/// How long a node may be silent before its connection is closed.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How long a slot waits for the connection that all share.
+/// How long a slot waits for the shared connection to open.
 pub(crate) const OPENING_MAX: Duration = Duration::from_secs(1);
-/// Time in which a node answers. One that has no event says so after 20 s.
+/// Request timeout. A node without events responds after 20 s.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(40);
-/// The first pause after a failed call. It doubles each time.
+/// The first delay after a failed request. It doubles each time.
 pub(crate) const CALL_PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest pause between two calls.
+/// The maximum delay between retries.
 pub(crate) const CALL_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// A node that has no event says so later than this. One that does so sooner is asked again after a pause.
+/// An empty long poll normally takes longer than this. After a faster one, the next poll is delayed.
 pub(crate) const EMPTY_WAIT_MIN: Duration = Duration::from_secs(1);
-/// Different failures that are remembered as told.
+/// Maximum distinct failures that are remembered as reported.
 pub(crate) const FAILURES_TOLD_MAX: usize = 16;
-/// How often the same failure is told while it lasts.
+/// How often a persistent failure is reported again.
 pub(crate) const FAILURE_TOLD_EVERY: Duration = Duration::from_secs(30);
 
-/// The pause before a child that ended is started again. It doubles as long as children end without having answered.
+/// The delay before a child is restarted. It doubles while children exit without returning a result.
 pub(crate) const RESTART_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The longest pause before a child is started again.
 pub(crate) const RESTART_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// A command that has not asked for an event by then may be no function, which is told once. It may also import much.
+/// A warning is printed once if a child has not requested an event by then. It may not be a function, or have slow
+/// imports.
 pub(crate) const START_QUIET_MAX: Duration = Duration::from_secs(10);
 /// Time to restart a child with new settings that does not count against the waiting event's timeout. A node waits 5 s past the timeout.
 pub(crate) const RECONFIGURE_MAX: Duration = Duration::from_secs(4);
-/// What a child sent before it ended has arrived by then.
+/// How long to wait for the requests that a child sent before it exited.
 pub(crate) const LAST_WORDS_MAX: Duration = Duration::from_secs(1);
 /// Time for a child to end by itself after SIGTERM.
 pub(crate) const CHILD_END_MAX: Duration = Duration::from_secs(2);
-/// Time to hand the last result in when a child has ended or the supervisor stops.
+/// Time to submit the last result when a child has ended or the supervisor stops.
 pub(crate) const LEAVE_MAX: Duration = Duration::from_secs(10);
 
-/// How often the memory of children is looked at.
+/// How often the memory of children is sampled.
 pub(crate) const MEMORY_LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Looking takes no more than one part in so many of the time, however many processes the machine has.
+/// Sampling takes at most 1/N of the time, however many processes the machine has.
 pub(crate) const MEMORY_LOOK_SHARE: u32 = 50;
 
-/// The last bytes of an invocation's log, which its caller can ask for.
+/// The size of an invocation's log tail, which its caller can request.
 pub(crate) const LOG_TAIL_BYTES: usize = 4 * 1024;
 /// Bytes of a line of a child's log, which fits a log event. The rest of a longer one is left out.
 pub(crate) const LINE_BYTES_MAX: usize = 1_000 * 1024;
-/// Bytes of log that are read at once, so that a child that never stops writing does not hold up its own answer.
+/// Maximum log bytes per read, so that a child that never stops writing does not delay its own result.
 pub(crate) const LOG_READ_BYTES_MAX: usize = 1024 * 1024;
-/// Bytes that wait for a standard output that takes nothing. Beyond it lines are left out, and counted.
+/// Maximum bytes buffered for a blocked standard output. Further lines are dropped and counted.
 pub(crate) const OUTPUT_WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Time for the last lines to be written at the end.
 pub(crate) const OUTPUT_END_MAX: Duration = Duration::from_secs(2);

@@ -1,7 +1,7 @@
-//! What a child writes: to the supervisor's output line by line, and the end of each invocation's log to its caller.
+//! A child's output, which goes to the supervisor's output line by line, and to each invocation's log tail.
 //!
-//! Standard output and standard error are one pipe, so that their lines keep their order. What a function wrote before it
-//! answered is in the pipe by the time that its answer is here, and is read before the answer goes on.
+//! Standard output and standard error share one pipe, so that their lines stay in order. Output written before a result
+//! is already in the pipe when the result arrives, and is read before the result is forwarded.
 
 use std::convert::Infallible;
 use std::io;
@@ -24,17 +24,17 @@ pub(crate) struct Log {
     lines: Lines,
 }
 
-/// What was read, cut into lines.
+/// Splits the output into lines.
 struct Lines {
     output: Output,
     slot: usize,
-    /// A line that has not ended.
+    /// The current incomplete line.
     begun: Vec<u8>,
-    /// Bytes of it that were left out.
+    /// The number of bytes dropped from that line.
     left_out: usize,
-    /// The last line ended with a carriage return: a line feed behind it ends no other.
+    /// Whether the last line ended with a carriage return, so that a following line feed is skipped.
     has_returned: bool,
-    /// What is said during the invocation; some more than its end.
+    /// The invocation's recent output, which may exceed the tail size.
     tail: Vec<u8>,
     stream: Option<LogStream>,
     /// Whether the next line belongs to the previous log event.
@@ -65,10 +65,10 @@ impl Log {
         }
     }
 
-    /// Reads as it comes; ends never.
+    /// Reads output as it arrives. Never returns.
     pub(crate) async fn follow(&mut self) -> Infallible {
         while self.is_open {
-            // One that never stops writing leaves time to the others.
+            // Yield, so that a child that never stops writing does not starve other tasks.
             consume_budget().await;
             let read = match self.pipe.readable().await {
                 Ok(()) => self.pipe.try_read(&mut self.buffer),
@@ -79,7 +79,7 @@ impl Log {
         std::future::pending().await
     }
 
-    /// Reads what is there. It asks the system, as the runtime may not have heard yet that there is something.
+    /// Reads the available output directly from the OS, because the runtime may not have seen the readiness event yet.
     pub(crate) fn read(&mut self) {
         let mut total = 0;
         while self.is_open && total < LOG_READ_BYTES_MAX {
@@ -91,7 +91,7 @@ impl Log {
         }
     }
 
-    /// Takes what a read brought; says how much that was.
+    /// Processes the result of a read, and returns the byte count.
     fn take(&mut self, read: io::Result<usize>) -> usize {
         match read {
             Ok(count) if count > 0 => {
@@ -106,7 +106,7 @@ impl Log {
         }
     }
 
-    /// A new invocation begins; what was written before is not its own.
+    /// Starts a new invocation, whose tail excludes earlier output.
     pub(crate) fn begin(&mut self, line: &str) {
         self.read();
         self.lines.end_line();
@@ -114,7 +114,7 @@ impl Log {
         self.note(line);
     }
 
-    /// Adds a line of the supervisor's, for both.
+    /// Adds a supervisor line to both the output and the log.
     pub(crate) fn tell(&mut self, line: &str) {
         self.lines.tell(line.as_bytes());
     }
@@ -131,7 +131,7 @@ impl Log {
         self.lines.keep(line.as_bytes());
     }
 
-    /// All that was written until now, as lines.
+    /// Reads all output so far, and ends any incomplete line.
     pub(crate) fn catch_up(&mut self) {
         self.read();
         self.lines.end_line();
@@ -145,8 +145,8 @@ impl Log {
 }
 
 impl Lines {
-    /// Lines end with a line feed, a carriage return or both: Python's client separates the lines of a traceback by the second
-    /// alone, so that they are one entry of a log.
+    /// Lines end with LF, CR or both. Python's client separates traceback lines with CR alone, so that they form one
+    /// log event.
     fn add(&mut self, mut bytes: &[u8]) {
         while let Some(end) = memchr::memchr2(b'\n', b'\r', bytes) {
             let is_second = end == 0 && self.has_returned && bytes[0] == b'\n';
@@ -171,7 +171,7 @@ impl Lines {
         self.left_out += left.len();
     }
 
-    /// Ends a line that was begun, if there is one.
+    /// Ends the incomplete line, if any.
     fn end_line(&mut self) {
         if !self.begun.is_empty() {
             self.emit();
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_invocation_has_the_lines_written_while_it_ran() {
+    async fn tail_has_only_lines_of_its_invocation() {
         let (mut log, mut writer) = log();
         writer.write_all(b"before\nbegun").unwrap();
         log.begin("START");
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_traceback_has_lines() {
+    async fn carriage_returns_split_traceback_lines() {
         let (mut log, mut writer) = log();
         log.begin("START");
         for part in ["[ERROR] boom\rTraceback:\r", "\n\nnext\r", "\r\nlast"] {
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tail_is_the_end_of_a_long_log() {
+    async fn long_log_is_truncated_to_tail() {
         let (mut log, mut writer) = log();
         log.begin("START");
         for number in 0..10_000 {
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_without_end_is_cut_with_a_word() {
+    async fn overlong_line_is_truncated_with_notice() {
         let (mut log, mut writer) = log();
         log.begin("START");
         for _ in 0..48 {
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_closed_log_is_followed_no_further() {
+    async fn closed_pipe_is_no_longer_read() {
         let (mut log, writer) = log();
         drop(writer);
         log.read();

@@ -1,5 +1,5 @@
-//! How much memory children have, each with the processes that it started: those of its process group. One look at `/proc` is for
-//! all slots, a few times a second while functions run.
+//! Measures the memory of each child's process group. One scan of `/proc` serves all slots, a few times a second while
+//! functions run.
 
 use std::collections::HashMap;
 use std::fs;
@@ -19,17 +19,17 @@ const MB: u64 = 1024 * 1024;
 pub(crate) struct Watched {
     group: i32,
     bytes_max: u64,
-    /// The most that was seen.
+    /// The highest sample.
     peak_bytes: AtomicU64,
-    /// Whether it has an event now.
+    /// Whether an invocation is running.
     runs: AtomicBool,
-    /// Whether it had one since the last look.
+    /// Whether an invocation has run since the last sample.
     has_run: AtomicBool,
     is_over: Notify,
 }
 
 impl Watched {
-    /// Looks at the child itself, for one whose first events are over before anybody looks.
+    /// Samples only the child itself, in case its first invocations end before the next scan.
     pub(crate) fn look_once(&self) {
         // In a sandbox, the runtime is a grandchild.
         let first_child = |pid: &i32| {
@@ -49,13 +49,13 @@ impl Watched {
         self.seen(pages.sum::<u64>() * page_bytes());
     }
 
-    /// Something runs in it from now on.
+    /// Marks the start of an invocation.
     pub(crate) fn begin(&self) {
         self.runs.store(true, Ordering::Relaxed);
         self.has_run.store(true, Ordering::Relaxed);
     }
 
-    /// Nothing runs in it.
+    /// Marks the end of an invocation.
     pub(crate) fn end(&self) {
         self.runs.store(false, Ordering::Relaxed);
     }
@@ -64,12 +64,12 @@ impl Watched {
         self.has_run.swap(false, Ordering::Relaxed) || self.runs.load(Ordering::Relaxed)
     }
 
-    /// Returns once it has more than it may.
+    /// Returns when the child exceeds its limit.
     pub(crate) async fn over(&self) {
         self.is_over.notified().await;
     }
 
-    /// The most memory that was seen, in MB, rounded up.
+    /// The peak memory in MB, rounded up.
     pub(crate) fn peak_mb(&self) -> u64 {
         self.peak_bytes.load(Ordering::Relaxed).div_ceil(MB)
     }
@@ -89,7 +89,7 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
-    /// Watches a process group until nobody holds what is returned.
+    /// Watches a process group until the returned handle is dropped.
     pub(crate) fn watch(&self, group: i32, mb_max: u64) -> Arc<Watched> {
         let watched = Arc::new(Watched {
             group,
@@ -105,7 +105,7 @@ impl Memory {
         watched
     }
 
-    /// Looks again and again.
+    /// Samples all watched groups periodically.
     pub(crate) async fn look(self: Arc<Self>) {
         let mut pause = MEMORY_LOOK_EVERY;
         loop {
@@ -170,20 +170,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_may_have_any_name() {
+    fn stat_is_parsed_with_any_process_name() {
         let stat = "77 (a) b (c) S 1 76 75 0 -1 4194304 100 0 0 0 1 2 0 0 20 0 1 0 300 4096000 512 184467 1 1 0";
         assert_eq!(group_and_pages(stat), Some((76, 512)));
         assert_eq!(group_and_pages("77 (a"), None);
     }
 
     #[test]
-    fn this_process_has_memory() {
+    fn own_process_group_has_resident_memory() {
         let group = rustix::process::getpgrp().as_raw_nonzero().get();
         assert!(resident_by_group()[&group] > MB);
     }
 
     #[tokio::test]
-    async fn only_what_runs_is_looked_at_and_told_of() {
+    async fn only_running_children_are_sampled_and_limited() {
         let memory = Arc::new(Memory::default());
         let group = rustix::process::getpgrp().as_raw_nonzero().get();
         let small = memory.watch(group, 0);

@@ -1,5 +1,5 @@
-//! The supervisor's standard output: lines of the children, and its own. A thread writes, as a reader that takes nothing (a
-//! pager, a full disk) must not hold up functions and their deadlines.
+//! The standard output of the supervisor and its children. A separate thread writes it, so that a blocked reader (a
+//! pager, a full disk) does not delay functions.
 
 use std::io::Write as _;
 use std::mem;
@@ -12,12 +12,12 @@ use crate::limits::{
     FAILURE_TOLD_EVERY, FAILURES_TOLD_MAX, OUTPUT_END_MAX, OUTPUT_WAITING_BYTES_MAX,
 };
 
-/// Whose line it is.
+/// The source of a line.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Voice {
-    /// The supervisor's own.
+    /// The supervisor.
     Supervisor,
-    /// Of the child in this slot.
+    /// The child in this slot.
     Slot(usize),
 }
 
@@ -26,7 +26,7 @@ struct Waiting {
     text: Vec<u8>,
     left_out: usize,
     is_writing: bool,
-    /// Failures that were told lately, and when.
+    /// Recently reported failures, with their times.
     failures: Vec<(String, Instant)>,
 }
 
@@ -37,7 +37,7 @@ struct Shared {
     written: Condvar,
 }
 
-/// The output; clones are the same one. The text is the prefix of slot numbers.
+/// A handle to the shared output. The string is the prefix of slot numbers.
 #[derive(Clone)]
 pub(crate) struct Output(Arc<Shared>, Arc<str>);
 
@@ -47,16 +47,16 @@ impl Output {
         Self::to(std::io::stdout())
     }
 
-    /// Writes into something else.
+    /// Writes to another sink.
     pub(crate) fn to(mut sink: impl std::io::Write + Send + 'static) -> Self {
         let shared = Arc::new(Shared::default());
         let output = Self(Arc::clone(&shared), Arc::default());
-        // It ends with the process: nobody waits for a reader that takes nothing.
+        // The thread is never joined, because its reader may be blocked.
         std::thread::spawn(move || {
             let mut batch = Vec::new();
             loop {
                 shared.take(&mut batch);
-                // A closed output ends no function.
+                // A closed output does not stop functions.
                 let _ = sink.write_all(&batch).and_then(|()| sink.flush());
                 batch.clear();
             }
@@ -89,12 +89,12 @@ impl Output {
         self.0.more.notify_one();
     }
 
-    /// A line of the supervisor itself.
+    /// Prints a supervisor line.
     pub(crate) fn say(&self, text: &str) {
         self.line(Voice::Supervisor, text.as_bytes());
     }
 
-    /// Tells of a failure that all slots may have, once in a while.
+    /// Prints a failure that all slots may share, with a rate limit.
     pub(crate) fn say_failure(&self, text: &str) {
         let mut waiting = self.0.lock();
         let failures = &mut waiting.failures;
@@ -106,7 +106,7 @@ impl Output {
         }
     }
 
-    /// Waits until all is written, for a while.
+    /// Waits, with a timeout, until all output is written.
     pub(crate) fn end(&self) {
         self.end_within(OUTPUT_END_MAX);
     }
@@ -151,7 +151,7 @@ impl Shared {
     }
 }
 
-/// A moment as logs have it: `2026-01-31T12:00:00.000Z`.
+/// Formats a log timestamp: `2026-01-31T12:00:00.000Z`.
 pub(crate) fn moment(at: SystemTime) -> String {
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
     let ms = i64::try_from(since.as_millis()).unwrap_or_default();
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes what it is given when somebody looks.
+    /// A sink that blocks until the test reads from it.
     struct Slow(SyncSender<String>);
 
     impl std::io::Write for Slow {
@@ -184,13 +184,13 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_written_as_logs_have_them() {
+    fn timestamps_are_formatted_as_iso_8601() {
         let at = UNIX_EPOCH + Duration::from_millis(1_440_938_160_007);
         assert_eq!(moment(at), "2015-08-30T12:36:00.007Z");
     }
 
     #[test]
-    fn lines_say_whose_they_are() {
+    fn lines_are_prefixed_with_their_source() {
         let (output, taken) = slow();
         output.line(Voice::Slot(3), b"hello");
         assert!(taken.recv().unwrap().ends_with("Z [3] hello\n"));
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn an_output_that_takes_nothing_holds_nobody_up() {
+    fn blocked_output_does_not_block_writers() {
         let (output, taken) = slow();
         let line = vec![b'x'; OUTPUT_WAITING_BYTES_MAX / 4];
         (0..20).for_each(|_| output.line(Voice::Slot(1), &line));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_lasts_is_told_once() {
+    fn repeated_failure_is_reported_once() {
         let (output, taken) = slow();
         output.say("first");
         taken.recv().unwrap();

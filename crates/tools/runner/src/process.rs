@@ -1,4 +1,4 @@
-//! A child as a process: started with its own process group, and ended with all that is in it.
+//! A child process, which is started in its own process group and killed with that group.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -22,12 +22,12 @@ pub enum CommandError {
     Unusable {
         /// The program.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         error: io::Error,
     },
 }
 
-/// Looks for a program as a shell does.
+/// Finds a program as a shell does.
 pub(crate) fn find_program(program: &OsStr, path: Option<OsString>) -> Result<(), CommandError> {
     let is_runnable = |file: &Path| {
         let found = file
@@ -52,7 +52,7 @@ pub(crate) fn find_program(program: &OsStr, path: Option<OsString>) -> Result<()
         .ok_or_else(|| CommandError::NotFound(program.to_string_lossy().into_owned()))
 }
 
-/// A running child. It ends, with all that it has started, when this is dropped.
+/// A running child. Dropping it kills its process group.
 pub(crate) struct Process {
     child: tokio::process::Child,
     group: Pid,
@@ -82,7 +82,7 @@ impl Process {
             .stdin(Stdio::null())
             .stdout(writer.try_clone()?)
             .stderr(writer)
-            // Signals of the terminal are for the supervisor, and a child is ended with what it has started.
+            // Terminal signals must reach only the supervisor, and a child is killed with its descendants.
             .process_group(0);
         let child = tokio::process::Command::from(command).spawn()?;
         let id = child
@@ -90,7 +90,7 @@ impl Process {
             .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let process = Self {
             child,
-            // It runs, as nobody has waited for it.
+            // The ID is available, because the child has not been awaited.
             group: id.ok_or(io::ErrorKind::NotFound)?,
         };
         Ok((process, pipe::Receiver::from_owned_fd(reader.into())?))
@@ -101,23 +101,23 @@ impl Process {
         self.group.as_raw_nonzero().get()
     }
 
-    /// Waits for the child to end. What it has started may go on.
+    /// Waits for the child to exit. Its descendants may still run.
     pub(crate) async fn ended(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
     }
 
-    /// Asks it to end.
+    /// Sends SIGTERM.
     pub(crate) fn terminate(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// Ends it, and all that it has started.
+    /// Kills the process group.
     pub(crate) fn kill(&self) {
         self.signal(Signal::KILL);
     }
 
     fn signal(&self, signal: Signal) {
-        // An error says that nobody is left.
+        // An error means that no process is left.
         let _ = kill_process_group(self.group, signal);
     }
 }
@@ -128,17 +128,17 @@ impl Drop for Process {
     }
 }
 
-/// Becomes `command`, which is killed when its parent ends, even if that is killed itself. Returns only if that fails.
+/// Executes `command`, which is killed when its parent exits, even by SIGKILL. Returns only on failure.
 ///
-/// The system forgets the wish when a process forks and keeps it when it becomes another program, so a supervisor cannot
-/// express it for its children: each does so itself before it becomes the function.
+/// The parent-death signal is cleared by `fork` and preserved by `exec`, so a supervisor cannot set it for its
+/// children. Each child sets it before executing the function.
 pub fn become_child(parent: u32, command: &[OsString]) -> io::Error {
     #[cfg(target_os = "linux")]
     {
         if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
             return error.into();
         }
-        // It may have ended before.
+        // The parent may already have exited.
         if std::os::unix::process::parent_id() != parent {
             return io::Error::other("the parent levada process has exited");
         }
@@ -151,7 +151,7 @@ pub fn become_child(parent: u32, command: &[OsString]) -> io::Error {
     }
 }
 
-/// How a process ended, in the words that AWS has for it.
+/// Describes an exit status in AWS's wording.
 pub(crate) fn exit_words(status: ExitStatus) -> String {
     let Some(signal) = status.signal() else {
         return match status.code() {
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_is_looked_for_as_a_shell_does() {
+    fn program_is_found_like_in_a_shell() {
         let found = |program: &str| find_program(program.as_ref(), Some("/nowhere:/bin".into()));
         found("sh").unwrap();
         found("/bin/sh").unwrap();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_child_ends_with_what_it_has_started() {
+    async fn dropping_child_kills_its_descendants() {
         let script = "sleep 1000 & echo $!; exec sleep 1000";
         let (process, pipe) = Process::start(&words(&["/bin/sh", "-c", script]), [], None).unwrap();
         let mut read = [0; 64];
@@ -223,14 +223,14 @@ mod tests {
             tokio::task::yield_now().await;
         }
         drop(process);
-        // Its parent may not have heard of it yet.
+        // The process may still be a zombie.
         while !matches!(state().split(' ').nth(2), None | Some("Z" | "X")) {
             tokio::task::yield_now().await;
         }
     }
 
     #[tokio::test]
-    async fn ends_are_told_in_awss_words() {
+    async fn exit_status_uses_aws_wording() {
         for (script, expected) in [
             ("exit 0", "Runtime exited without providing a reason"),
             ("exit 3", "Runtime exited with error: exit status 3"),

@@ -1,4 +1,4 @@
-//! The supervisor as a process: what it was told, its slots, and its signals.
+//! The supervisor process: its configuration, slots and signals.
 
 use std::ffi::OsString;
 use std::io;
@@ -27,35 +27,35 @@ use crate::output::Output;
 use crate::process::{CommandError, find_program};
 use crate::slot::{Failed, Slot};
 
-/// Which function is run, how, and for whom.
+/// The supervisor's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The function's name; behind a colon the version or the alias, if it is run by itself.
+    /// The function's name, optionally followed by a colon and a version or alias to run separately.
     pub name: String,
     /// A program and its arguments, started by its runtime client.
     pub command: Vec<OsString>,
-    /// Words before the command of each child, by which it comes to [`crate::become_child`]; none to do without.
+    /// The arguments before each child's command, through which it calls [`crate::become_child`]. May be empty.
     pub launcher: Vec<OsString>,
     /// One client for each node; at least one. Their region is the function's.
     pub clients: Vec<Client>,
     /// Variables that each child gets as if it had inherited them.
     pub variables: Vec<(String, String)>,
-    /// How many events are worked on at one time, each by a process of its own.
+    /// The number of concurrent invocations, each in its own process.
     pub concurrency: usize,
-    /// Seconds for an event. None: as the nodes know it.
+    /// The invocation timeout in seconds. `None` retains the current setting.
     pub timeout_secs: Option<u32>,
-    /// Memory of each child. None: as the nodes know it.
+    /// The memory limit of each child. `None` retains the current setting.
     pub memory_mb: Option<u32>,
-    /// What the function gets events from, besides what it has already.
+    /// Event sources to add to the function.
     pub sources: Vec<Source>,
     /// Whether the function's output is stored in CloudWatch Logs.
     pub stores_logs: bool,
 }
 
-/// Why a function is not run, or no longer.
+/// Why a supervisor failed to start, or stopped.
 #[derive(Debug, Error)]
 pub enum RunError {
-    /// The name is none for a function.
+    /// The function name is invalid.
     #[error(
         "invalid function name {0:?}: use up to 64 letters, digits, - and _, optionally followed \
          by :VERSION or :ALIAS"
@@ -67,32 +67,32 @@ pub enum RunError {
     /// No child has started.
     #[error(transparent)]
     Start(Ending),
-    /// The nodes refuse.
+    /// The nodes rejected a request.
     #[error("{}", .0.with_node_hint())]
     Call(#[from] levada_client::Error),
-    /// A source is not there, or cannot be had.
+    /// An event source does not exist or cannot be connected.
     #[error("failed to add {arn} as an event source: {error}")]
     Source {
         /// The source.
         arn: String,
-        /// What the nodes say.
+        /// The nodes' error.
         error: Box<levada_client::Error>,
     },
-    /// It would be given what belongs to others.
+    /// The node is too old, and would send this supervisor the invocations of other versions.
     #[error(
         "the node is too old to run function versions separately; upgrade it, or run {0} without \
          a version"
     )]
     Unversioned(String),
-    /// A second signal came.
+    /// A second signal forced an immediate exit.
     #[error("stopped before all invocations had finished; the interrupted events will be retried")]
     Forced,
-    /// Signals can't be received.
+    /// The signal handlers could not be installed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// Runs a function until SIGTERM or SIGINT. What is under way then may end; a second signal ends it.
+/// Runs a function until SIGTERM or SIGINT, and lets running invocations finish. A second signal aborts them.
 pub async fn run(config: Config) -> Result<(), RunError> {
     check(&config)?;
     let output = Output::standard();
@@ -101,7 +101,7 @@ pub async fn run(config: Config) -> Result<(), RunError> {
     let listening = tokio::spawn(async move {
         loop {
             signals.end().await;
-            // Nobody hears it any more once the supervisor has ended.
+            // An error means that the supervisor has already stopped.
             let _ = sender.send(()).await;
         }
     });
@@ -118,7 +118,7 @@ fn check(config: &Config) -> Result<(), RunError> {
     Ok(())
 }
 
-/// What a name stands for.
+/// Parses a function name with an optional version or alias.
 fn served(text: &str) -> Result<Served, RunError> {
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     let is_name = |name: &str| {
@@ -139,7 +139,7 @@ fn served(text: &str) -> Result<Served, RunError> {
     })
 }
 
-/// Runs a function until it is told to stop. Told once more, it ends at once.
+/// Runs a function until the first stop signal. A second one aborts it immediately.
 pub(crate) async fn supervise(
     config: Config,
     output: &Output,
@@ -161,7 +161,7 @@ pub(crate) async fn supervise(
         output.clone(),
     );
     let supervisor = hex(&rand::random::<[u8; 16]>());
-    // Digits are fit for a header.
+    // Digits are always a valid header value.
     let header =
         |text: String| HeaderValue::try_from(text).unwrap_or(HeaderValue::from_static("-"));
     let exchange = Exchange::new(exchanges);
@@ -173,7 +173,7 @@ pub(crate) async fn supervise(
     let _looking = AbortOnDropHandle::new(tokio::spawn(memory.look()));
     let (stop, stopped) = watch::channel(false);
     let has_started = Arc::new(AtomicBool::new(false));
-    // Dropped, it ends all slots, and their children with them.
+    // Dropping the set aborts all slots and kills their children.
     let mut slots = JoinSet::new();
     for (number, slot) in (1..=config.concurrency).zip(1..) {
         let way = Way {
@@ -215,7 +215,7 @@ pub(crate) async fn supervise(
     }
 }
 
-/// Makes the function known, and connects what it gets events from. Says whether the node speaks with all slots by one connection, too.
+/// Registers the function and connects its event sources. Also returns whether the node supports a shared connection.
 async fn register(
     config: &Config,
     served: &Served,

@@ -1,7 +1,7 @@
-//! A slot: one child at a time, and its way to the nodes.
+//! A slot, which runs one child at a time and has its own channel to the nodes.
 //!
-//! A node is asked for an event only while a child is there that can take it. A result goes with the question for the next
-//! event, and is sent until it is answered; a slot whose child has ended, or that stops, hands it in and asks for nothing.
+//! A slot polls for an event only while its child can take one. Each result is sent with the next poll, and retried
+//! until a node responds. If the child has ended or the slot stops, the result is submitted without a poll.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,11 +23,11 @@ use crate::node::requests::{Done, Event};
 use crate::node::way::Way;
 use crate::output::Voice;
 
-/// Why a slot has ended although nobody asked it to.
+/// Why a slot failed.
 pub(crate) enum Failed {
     /// No child of the supervisor has ever started.
     Start(Ending),
-    /// The nodes refuse it.
+    /// The nodes rejected a request.
     Call(levada_client::Error),
 }
 
@@ -42,10 +42,10 @@ pub(crate) struct Slot {
     pub(crate) has_started: Arc<AtomicBool>,
 }
 
-/// A child that is no more.
+/// A child that has ended.
 struct Ended {
     ending: Ending,
-    /// What it was to have next.
+    /// The event that the child did not receive.
     unseen: Option<Event>,
     /// Whether it ever gave a result.
     has_answered: bool,
@@ -55,7 +55,7 @@ impl Slot {
     /// Runs until the supervisor stops.
     pub(crate) async fn run(mut self) -> Result<(), Failed> {
         let mut backoff = Backoff::new(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX);
-        // One that a child has left behind.
+        // An event that the previous child did not receive.
         let mut event: Option<Event> = None;
         // The settings of the last child that was stopped for an update.
         let mut previous = None;
@@ -75,7 +75,7 @@ impl Slot {
                         previous = Some(started_with);
                         child.end().await;
                     }
-                    // There is nothing to wait for: it works, or has taken its time.
+                    // Restart without delay if the child returned a result, timed out or was reconfigured.
                     if ended.has_answered
                         || matches!(ending, Ending::Timeout | Ending::Reconfigured)
                     {
@@ -122,7 +122,7 @@ impl Slot {
         Ok(())
     }
 
-    /// Starts a child and waits until it asks for an event. None: the supervisor stops.
+    /// Starts a child and waits until it requests an event. Returns `None` if the supervisor stops.
     async fn start(&mut self, event: Option<&Event>) -> Result<Option<Child>, Ending> {
         let mut child = Child::start(Arc::clone(&self.function), self.number).await?;
         let ready = async {
@@ -178,7 +178,7 @@ impl Slot {
         child.invoke(event).await
     }
 
-    /// Brings a child one event after the other. None: the supervisor stops.
+    /// Delivers events to a child one at a time. Returns `None` if the supervisor stops.
     async fn work(
         &mut self,
         child: &mut Child,
@@ -232,7 +232,7 @@ impl Slot {
             match found {
                 Ok(found) => {
                     event = found;
-                    // A node that is about to end says at once that it has nothing.
+                    // A node that is shutting down returns empty polls immediately.
                     if event.is_some() || asked.elapsed() > EMPTY_WAIT_MIN {
                         backoff.reset();
                     } else {
@@ -240,7 +240,7 @@ impl Slot {
                     }
                 }
                 Err(error) if is_fatal(&error) => return Err(Failed::Call(error)),
-                // The result may be what the node does not want; the next one is another.
+                // The node may have rejected this particular result, and may accept the next one.
                 Err(error) => {
                     self.function.output.say_failure(&error.to_string());
                     wait = backoff.next_jittered(rand::random());
@@ -249,7 +249,7 @@ impl Slot {
         }
     }
 
-    /// Hands a result in, if there is one, and asks for nothing. It may be under way already.
+    /// Submits a result, if any, without requesting an event. The result may already be in flight.
     async fn leave(&mut self, done: Option<Done>) {
         let left = timeout(LEAVE_MAX, self.way.leave(done.as_ref())).await;
         let why = match left {
@@ -283,6 +283,6 @@ fn unseen(event: &Event, ending: &Ending) -> Done {
 
 /// Returns once the supervisor stops.
 async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error says that the supervisor is gone, and then so is this.
+    // An error means that the supervisor was dropped.
     let _ = stop.wait_for(|is_stopping| *is_stopping).await;
 }

@@ -1,7 +1,8 @@
-//! One connection to a node for all slots: results go out and events come in as they are there, several at a time if they are. Its end tells the
-//! node that the supervisor is gone, and whoever waits for a result hears that at once.
+//! One streaming connection to a node, shared by all slots, which carries results out and events in. When it closes,
+//! the node knows that the supervisor has stopped, and immediately notifies the callers that await results.
 //!
-//! It is there when a node has it, and a slot that finds it closed asks by a request of its own: nothing is lost with it.
+//! It is used only if the node supports it. While it is closed, slots fall back to individual requests, so nothing is
+//! lost.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,27 +25,27 @@ use crate::limits::{
     BEAT_EVERY, CALL_PAUSE_MAX, CALL_PAUSE_MIN, CONNECT_MAX, OPENING_MAX, SILENCE_MAX,
 };
 
-/// Whether a slot can speak by it.
+/// Whether slots can use the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// That is about to be known.
+    /// The connection is being opened.
     Opening,
     Open,
     Closed,
 }
 
-/// What a slot does, as the node knows it.
+/// A slot's state, as the node knows it.
 enum Turn {
-    /// It waits for an event, or for the node to know that it has left.
+    /// The slot awaits an event, or the acknowledgement that it has left.
     Waiting(oneshot::Sender<Option<Event>>),
-    /// It works on one.
+    /// The slot is running an invocation.
     AtWork,
 }
 
 struct State {
-    /// What is not sent yet.
+    /// Encoded frames that are not sent yet.
     out: BytesMut,
-    /// Who sends it.
+    /// Wakes the request body.
     sender: Option<Waker>,
     is_open: bool,
     /// The number of connections that have been closed.
@@ -59,7 +60,7 @@ pub(crate) struct Exchange {
     standing: watch::Sender<Standing>,
 }
 
-/// The body of the request, which goes on as long as the connection is open.
+/// The request body, which streams for as long as the connection is open.
 struct Outgoing {
     exchange: Arc<Exchange>,
     generation: u64,
@@ -137,7 +138,7 @@ fn said(slot: u32, done: Option<&Done>) -> Said {
         return free;
     };
     Said {
-        // Nodes make ids of letters and digits.
+        // Nodes generate alphanumeric IDs.
         id: done.id.to_str().unwrap_or_default().to_owned(),
         is_error: done.is_error,
         payload: done.body.clone(),
@@ -147,7 +148,7 @@ fn said(slot: u32, done: Option<&Done>) -> Said {
 }
 
 impl Exchange {
-    /// Not open yet, and about to be if a node is known to have it.
+    /// Creates an unopened exchange, which will open if the node supports it.
     pub(crate) fn new(is_there: bool) -> Arc<Self> {
         let standing = if is_there {
             Standing::Opening
@@ -171,12 +172,14 @@ impl Exchange {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hands a result in, if there is one, and waits for the next event. Nothing: it is closed, and the node may not have the result.
+    /// Submits a result, if any, and waits for the next event. `None` means that the connection closed, and the node
+    /// may not have the result.
     pub(crate) async fn next(&self, slot: u32, done: Option<&Done>) -> Option<Event> {
         self.speak(slot, &said(slot, done)).await?
     }
 
-    /// Hands a result in, if there is one, and asks for nothing. False: it is closed, and the node may not know.
+    /// Submits a result, if any, without requesting an event. False means that the connection closed, and the node may
+    /// not have it.
     pub(crate) async fn leave(&self, slot: u32, done: Option<&Done>) -> bool {
         let said = Said {
             is_leaving: true,
@@ -193,7 +196,7 @@ impl Exchange {
         CountedProcess(Arc::clone(self))
     }
 
-    /// A slot has an event by a request of its own.
+    /// Records that a slot received an event through an individual request.
     pub(crate) fn note_work(&self, slot: u32) {
         self.lock().turns.insert(slot, Turn::AtWork);
     }
@@ -203,7 +206,7 @@ impl Exchange {
         if !is_open {
             let mut standing = self.standing.subscribe();
             let settled = standing.wait_for(|standing| *standing != Standing::Opening);
-            // If it takes longer, a request of its own is sooner.
+            // After this timeout, an individual request is faster.
             let _ = timeout(OPENING_MAX, settled).await;
         }
         let heard = {
@@ -220,7 +223,7 @@ impl Exchange {
         heard.await.ok()
     }
 
-    /// Keeps it open, at one node or another, until this is dropped.
+    /// Maintains the connection, failing over between nodes, until dropped.
     pub(crate) async fn run(self: Arc<Self>, nodes: Arc<Nodes>, call: Request) {
         let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
         let mut at = 1;
@@ -236,7 +239,7 @@ impl Exchange {
                     backoff.reset();
                     continue;
                 }
-                // A node that ends it at once is not asked as fast as it answers.
+                // Back off if a node closes the connection immediately.
             } else {
                 at += 1;
             }
@@ -262,7 +265,7 @@ impl Exchange {
         (response.status() == StatusCode::OK).then_some((connection, response))
     }
 
-    /// Slots speak by it from now on. Those that work on something say so, or they would be taken for gone.
+    /// Marks the connection as open. Busy slots are announced, or the node would consider them lost.
     fn begin(&self) {
         let mut state = self.lock();
         state.is_open = true;
@@ -282,7 +285,7 @@ impl Exchange {
         self.standing.send_replace(Standing::Opening);
         let mut state = self.lock();
         state.is_open = false;
-        // Who waits hears it by that.
+        // Dropping the senders wakes the waiting slots.
         state.turns.retain(|_, turn| matches!(turn, Turn::AtWork));
     }
 
@@ -327,7 +330,7 @@ impl Exchange {
             None => state.turns.remove(&slot),
         };
         if let Some(Turn::Waiting(hand)) = turn {
-            // A slot that does not wait any more is about to say that it leaves.
+            // A slot that has stopped waiting is about to leave.
             let _ = hand.send(event.flatten());
         }
     }

@@ -1,5 +1,4 @@
-//! What a supervisor asks of a node: to know the function, to bring it the events of queues, streams and topics, and for the
-//! next invocation.
+//! The supervisor's requests: registering the function, connecting event sources, and polling for invocations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,7 +33,7 @@ const HOSTED: HeaderName = HeaderName::from_static("levada-hosted");
 const TRACE: HeaderName = HeaderName::from_static("levada-trace");
 const VERSION: HeaderName = HeaderName::from_static("levada-version");
 
-/// What a supervisor serves.
+/// The function that a supervisor serves.
 #[derive(Clone, Debug)]
 pub(crate) struct Served {
     /// The function's name.
@@ -60,7 +59,7 @@ impl Served {
         request
     }
 
-    /// A call that is about it.
+    /// Builds a request for this function.
     fn call(&self, method: Method, what: &str, headers: HeaderMap, body: Bytes) -> Request {
         let mut headers = headers;
         if let Some(version) = &self.version {
@@ -76,7 +75,7 @@ impl Served {
     }
 }
 
-/// A function as a node knows it.
+/// A function's settings, as a node returns them.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Known {
     pub(crate) arn: String,
@@ -87,7 +86,7 @@ pub(crate) struct Known {
     pub(crate) environment: BTreeMap<String, String>,
     /// The version that is run. An older node knows none.
     pub(crate) version: Option<String>,
-    /// Whether it speaks with all slots by one connection.
+    /// Whether the node supports one shared connection for all slots.
     #[serde(default)]
     pub(crate) exchanges: bool,
     pub(crate) handler: Option<String>,
@@ -109,7 +108,7 @@ pub enum Source {
     Topic(String),
 }
 
-/// The text names nothing whose events a function can get.
+/// The error for an ARN that is not a supported event source.
 #[derive(Debug, Error)]
 #[error(
     "{0:?} is not the ARN of a queue, a stream or a topic, such as arn:aws:sqs:us-east-1:000000000000:orders"
@@ -137,13 +136,13 @@ impl Source {
     }
 }
 
-/// An invocation, as a node hands it over.
+/// An invocation received from a node.
 #[derive(Debug)]
 pub(crate) struct Event {
     pub(crate) id: HeaderValue,
-    /// How much time the function has, by what the nodes know of it now.
+    /// The function's currently configured timeout.
     pub(crate) timeout: Duration,
-    /// It must have been answered by then.
+    /// The deadline for the result.
     pub(crate) deadline: Instant,
     pub(crate) function_arn: HeaderValue,
     /// JSON.
@@ -159,14 +158,14 @@ pub(crate) struct Event {
 pub(crate) struct Done {
     pub(crate) id: HeaderValue,
     pub(crate) is_error: bool,
-    /// What the function answered, or what is wrong in AWS's form.
+    /// The function's response, or an error in AWS's format.
     pub(crate) body: Bytes,
     /// The end of its log.
     pub(crate) log: Vec<u8>,
 }
 
 impl Line {
-    /// Tells the nodes of a function, and asks what they know of it. What is not given stays as it is.
+    /// Registers a function and returns its settings. Omitted settings are unchanged.
     pub(crate) async fn register(
         &mut self,
         served: &Served,
@@ -195,7 +194,7 @@ impl Line {
         self.persist(&call).await?.json()
     }
 
-    /// Has a function get the events of a source from now on. One that gets them already goes on.
+    /// Connects an event source to a function, unless it is already connected.
     pub(crate) async fn connect_source(
         &mut self,
         function: &str,
@@ -216,7 +215,7 @@ impl Line {
         }
     }
 
-    /// Hands a result in, if there is one, and asks for the next invocation. None: nothing came for a while.
+    /// Submits a result, if any, and polls for the next invocation. Returns `None` if the poll times out.
     pub(crate) async fn next(&mut self, call: &Request) -> Result<Option<Event>, Error> {
         let answer = self.persist(call).await?;
         if answer.status == StatusCode::NO_CONTENT {
@@ -227,18 +226,18 @@ impl Line {
     }
 }
 
-/// Has a call to [`next`] hand its result in, and ask for no more.
+/// Makes a [`next`] request submit its result without polling for another invocation.
 pub(crate) fn make_last(call: &mut Request) {
     call.headers.insert(LAST, HeaderValue::from_static("true"));
 }
 
-/// The call by which a supervisor opens a connection for all of its slots.
+/// The request that opens the shared connection.
 pub(crate) fn exchange(served: &Served, supervisor: &HeaderValue) -> Request {
     let headers = HeaderMap::from_iter([(WORKER, supervisor.clone())]);
     served.call(Method::POST, "/exchange", headers, Bytes::new())
 }
 
-/// The call by which a worker hands its result in and asks for more.
+/// The request that submits a worker's result and polls for the next invocation.
 pub(crate) fn next(served: &Served, worker: &HeaderValue, done: Option<Done>) -> Request {
     let mut headers = HeaderMap::with_capacity(8);
     headers.insert(WORKER, worker.clone());
@@ -247,7 +246,7 @@ pub(crate) fn next(served: &Served, worker: &HeaderValue, done: Option<Done>) ->
         let outcome = if done.is_error { "error" } else { "response" };
         headers.insert(INVOCATION, done.id);
         headers.insert(OUTCOME, HeaderValue::from_static(outcome));
-        // Base64 is fit for a header.
+        // Base64 is always a valid header value.
         if let Ok(log) = HeaderValue::try_from(STANDARD.encode(&done.log)) {
             headers.insert(LOG, log);
         }
@@ -256,14 +255,14 @@ pub(crate) fn next(served: &Served, worker: &HeaderValue, done: Option<Done>) ->
     served.call(Method::POST, "/next", headers, body)
 }
 
-/// What a caller says of itself, as JSON.
+/// Decodes the caller's client context, which is JSON.
 fn context(encoded: &[u8]) -> Option<HeaderValue> {
     let decoded = STANDARD.decode(encoded).ok()?;
     HeaderValue::from_maybe_shared(Bytes::from(decoded)).ok()
 }
 
 impl Event {
-    /// One that came by the connection that all slots share. None: it is fit for no function.
+    /// Converts an event from the shared connection. Returns `None` if it is invalid.
     pub(crate) fn of(given: Given) -> Option<Self> {
         let timeout = Duration::from_millis(given.timeout_ms);
         let context = given.client_context.as_deref().map(str::as_bytes);
@@ -325,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sources_are_known_by_their_arns() {
+    fn source_type_is_parsed_from_arn() {
         let queue = "arn:aws:sqs:us-east-1:000000000000:orders";
         assert_eq!(
             Source::parse(queue).unwrap(),
@@ -352,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_goes_with_the_question_for_the_next() {
+    fn result_is_sent_with_next_poll() {
         let worker = HeaderValue::from_static("w");
         let done = Done {
             id: HeaderValue::from_static("1"),

@@ -1,4 +1,4 @@
-//! A slot's way to the nodes: by the connection that all slots share, or else by requests of its own.
+//! A slot's channel to the nodes: the shared connection, or else individual requests.
 
 use std::sync::Arc;
 
@@ -9,18 +9,18 @@ use super::Line;
 use super::exchange::Exchange;
 use super::requests::{Done, Event, Served, make_last, next};
 
-/// The way of one slot.
+/// The channel of one slot.
 pub(crate) struct Way {
     pub(crate) slot: u32,
     pub(crate) exchange: Arc<Exchange>,
     pub(crate) line: Line,
     pub(crate) served: Arc<Served>,
-    /// The slot's name there.
+    /// The slot's worker ID at the nodes.
     pub(crate) worker: HeaderValue,
 }
 
 impl Way {
-    /// Hands a result in, if there is one, and waits for the next event. None: nothing came for a while.
+    /// Submits a result, if any, and waits for the next event. Returns `None` if the poll times out.
     pub(crate) async fn next(&mut self, done: Option<&Done>) -> Result<Option<Event>, Error> {
         if let Some(event) = self.exchange.next(self.slot, done).await {
             return Ok(Some(event));
@@ -33,7 +33,7 @@ impl Way {
         Ok(event)
     }
 
-    /// Hands a result in, if there is one, and asks for nothing. The node has an event that came in between back.
+    /// Submits a result, if any, without requesting an event. An event that was assigned meanwhile returns to the node.
     pub(crate) async fn leave(&mut self, done: Option<&Done>) -> Result<(), Error> {
         if self.exchange.leave(self.slot, done).await {
             return Ok(());

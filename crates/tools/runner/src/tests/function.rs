@@ -1,15 +1,15 @@
-//! A function as these tests run it: this test binary, which does what its events say. It speaks the Runtime API over one
-//! connection, as the published clients do.
+//! The test function: this test binary, which does what its events say. Like the published clients, it uses one Runtime
+//! API connection.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
 
-/// The variable that has this binary be a function. It comes by the function's configuration.
+/// The variable that makes this binary act as a function. It is set in the function's configuration.
 pub(super) const ACT: &str = "LEVADA_TEST_ACT";
 
-/// The words that run it.
+/// The command that runs the function.
 pub(super) fn command() -> Vec<std::ffi::OsString> {
     let program = std::env::current_exe().unwrap();
     let words = ["--exact", "tests::function::act", "--nocapture"];
@@ -30,7 +30,7 @@ fn act() {
             std::process::exit(1);
         }
         Ok("exit") => std::process::exit(3),
-        // Ended by a signal the first time, as the system does it for want of memory.
+        // Die by a signal the first time, as under the OOM killer.
         Ok(act) if let Some(mark) = act.strip_prefix("die once ") => {
             if std::fs::File::create_new(mark).is_ok() {
                 std::process::abort();
@@ -113,7 +113,7 @@ impl Api {
         }
     }
 
-    /// Head and body of the answer. It ends the process when the supervisor is gone.
+    /// Returns the response's head and body. Exits the process if the supervisor has disconnected.
     fn ask(&mut self, method: &str, path: &str, body: &[u8]) -> (String, Vec<u8>) {
         let head = format!(
             "{method} /2018-06-01/runtime/{path} HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n",

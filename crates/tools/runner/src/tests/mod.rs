@@ -1,4 +1,4 @@
-//! The supervisor between a stand-in for a node and functions that are processes.
+//! Tests of the supervisor with a fake node and real function processes.
 
 mod function;
 mod node;
@@ -18,11 +18,11 @@ use crate::node::requests::Source;
 use crate::output::Output;
 use crate::run::{Config, RunError, supervise};
 
-/// Time for an event that is to be enough.
+/// An invocation timeout that tests never reach.
 const ENOUGH_MS: u64 = 60_000;
 const MEMORY_MB: u64 = 1_000;
 
-/// A supervisor at work.
+/// A running supervisor.
 struct Supervisor {
     stop: mpsc::Sender<()>,
     ended: JoinHandle<Result<(), RunError>>,
@@ -88,7 +88,7 @@ impl Supervisor {
     }
 }
 
-/// Returns once there is such a file.
+/// Waits until the file exists.
 async fn there(file: &Path) {
     while !file.exists() {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -96,7 +96,7 @@ async fn there(file: &Path) {
 }
 
 #[tokio::test]
-async fn events_are_answered_with_their_log() {
+async fn results_include_log_tail() {
     let mut node = Node::start("work", ENOUGH_MS, MEMORY_MB).await;
     let supervisor = Supervisor::at(&node);
     let outcome = node.invoke(json!({"do": "say", "text": "good day"})).await;
@@ -158,7 +158,7 @@ async fn events_are_answered_with_their_log() {
 }
 
 #[tokio::test]
-async fn what_a_process_leaves_behind_is_told_and_the_next_goes_on() {
+async fn process_exit_is_reported_and_next_event_succeeds() {
     let mut node = Node::start("work", ENOUGH_MS, MEMORY_MB).await;
     let supervisor = Supervisor::at(&node);
     let outcome = node.invoke(json!({"do": "exit"})).await;
@@ -170,7 +170,7 @@ async fn what_a_process_leaves_behind_is_told_and_the_next_goes_on() {
         })
     );
     assert!(outcome.log.contains("\nlast words\n"), "{}", outcome.log);
-    // One that ends after each answer loses none.
+    // A process that exits after each result loses no event.
     for _ in 0..5 {
         let outcome = node.invoke(json!({"do": "leave"})).await;
         assert!(!outcome.is_error, "{:?}", outcome.json());
@@ -215,7 +215,7 @@ async fn a_process_is_killed_for_its_memory() {
 }
 
 #[tokio::test]
-async fn a_node_may_come_and_go() {
+async fn supervisor_survives_node_restart() {
     let mut node = Node::start("work", ENOUGH_MS, MEMORY_MB).await;
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("go on");
@@ -233,7 +233,7 @@ async fn a_node_may_come_and_go() {
 }
 
 #[tokio::test]
-async fn another_node_is_asked_if_one_is_gone() {
+async fn supervisor_fails_over_to_another_node() {
     let mut node = Node::start("work", ENOUGH_MS, MEMORY_MB).await;
     let gone = Node::start("work", ENOUGH_MS, MEMORY_MB)
         .await
@@ -247,7 +247,7 @@ async fn another_node_is_asked_if_one_is_gone() {
 }
 
 #[tokio::test]
-async fn what_is_under_way_may_end_when_the_supervisor_stops() {
+async fn running_invocation_finishes_on_shutdown() {
     let mut node = Node::start("work", ENOUGH_MS, MEMORY_MB).await;
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("go on");
@@ -264,7 +264,7 @@ async fn what_is_under_way_may_end_when_the_supervisor_stops() {
 }
 
 #[tokio::test]
-async fn a_second_signal_ends_all_at_once() {
+async fn second_signal_aborts_immediately() {
     let mut node = Node::start("work", ENOUGH_MS, MEMORY_MB).await;
     let supervisor = Supervisor::at(&node);
     node.send(json!({"do": "hang"}));
@@ -278,7 +278,7 @@ async fn a_second_signal_ends_all_at_once() {
 }
 
 #[tokio::test]
-async fn a_function_that_never_starts_ends_the_supervisor() {
+async fn function_that_never_starts_stops_supervisor() {
     for (act, words) in [
         ("refuse", "Runtime.ImportModuleError: no module named app"),
         ("exit", "exited before requesting an event"),
@@ -291,7 +291,7 @@ async fn a_function_that_never_starts_ends_the_supervisor() {
 }
 
 #[tokio::test]
-async fn a_function_that_was_killed_while_it_started_is_started_again() {
+async fn function_killed_during_init_is_restarted() {
     let directory = tempfile::tempdir().unwrap();
     let act = format!("die once {}", directory.path().join("mark").display());
     let mut node = Node::start(act.leak(), ENOUGH_MS, MEMORY_MB).await;

@@ -1,4 +1,4 @@
-//! A stand-in for a node: it has the events that a test gives it, and keeps the results.
+//! A fake node, which serves a test's events and collects the results.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -20,10 +20,10 @@ use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 
-/// How long an asker is kept waiting for an event.
+/// How long a poll waits for an event.
 const WAIT: Duration = Duration::from_secs(20);
 
-/// What came back for an event.
+/// The result of an event.
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) id: String,
@@ -52,17 +52,17 @@ struct Shared {
     act: &'static str,
     timeout_ms: u64,
     memory_mb: u64,
-    /// With their ids.
+    /// Pending events with their IDs.
     events: Mutex<Vec<(String, Value)>>,
     more: Notify,
-    /// What each worker has.
+    /// The event that each worker is running.
     held: Mutex<HashMap<String, (String, Value)>>,
     outcomes: mpsc::UnboundedSender<Outcome>,
     requests: Mutex<Vec<String>>,
 }
 
 impl Node {
-    /// One whose function acts in this way, and has so much time and memory.
+    /// Starts a node whose function has this behavior, timeout and memory limit.
     pub(super) async fn start(act: &'static str, timeout_ms: u64, memory_mb: u64) -> Self {
         let (sender, outcomes) = mpsc::unbounded_channel();
         let shared = Arc::new(Shared {
@@ -86,7 +86,7 @@ impl Node {
         node
     }
 
-    /// Answers, at the address that it had before if it had one.
+    /// Starts listening, at the previous address if there was one.
     pub(super) async fn open(&mut self) {
         let listener = TcpListener::bind(self.address).await.unwrap();
         self.address = listener.local_addr().unwrap();
@@ -98,7 +98,7 @@ impl Node {
         self.served.shutdown().await;
     }
 
-    /// Has an event for whoever asks; says its id.
+    /// Queues an event and returns its ID.
     pub(super) fn send(&mut self, event: Value) -> String {
         self.sent += 1;
         let id = format!("event-{}", self.sent);
@@ -121,12 +121,12 @@ impl Node {
         outcome
     }
 
-    /// Whether an event waits that nobody has taken.
+    /// Whether an event is still undelivered.
     pub(super) fn has_events(&self) -> bool {
         !self.shared.events.lock().unwrap().is_empty()
     }
 
-    /// What was asked besides events: method, path and body.
+    /// The method, path and body of each request other than polls.
     pub(super) fn requests(&self) -> Vec<String> {
         self.shared.requests.lock().unwrap().clone()
     }
@@ -183,7 +183,7 @@ async fn next(headers: &HeaderMap, body: &Bytes, shared: &Shared) -> Response<Fu
     let is_last = said("levada-last").is_some();
     if let Some(id) = said("levada-invocation") {
         let mut held = shared.held.lock().unwrap();
-        // A result that nobody waits for is ignored.
+        // An unexpected result is ignored.
         if held.get(&worker).is_some_and(|(held, _)| *held == id) {
             held.remove(&worker);
             let log = STANDARD.decode(said("levada-log").unwrap()).unwrap();

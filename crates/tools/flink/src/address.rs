@@ -1,27 +1,27 @@
-//! Where Flink listens.
+//! The address of a Flink endpoint.
 
 use std::fmt;
 
 use reqwest::Url;
 use thiserror::Error;
 
-/// The address of a cluster or of a gateway. It may have a path, and the name and password that a proxy before Flink asks for: these are
-/// sent, and never shown.
+/// The address of a cluster or gateway. It may have a path, and credentials for a proxy in front of Flink, which are
+/// sent but never displayed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Address {
     url: Url,
 }
 
-/// A text is not the address of a Flink.
+/// The error for an invalid Flink address.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error("expected a URL such as http://127.0.0.1:8081")]
 pub struct BadAddress;
 
 impl Address {
-    /// Reads one.
+    /// Parses an address.
     ///
     /// # Errors
-    /// It is no URL of HTTP, or has a query or a fragment.
+    /// The text is not an HTTP URL, or has a query or a fragment.
     pub fn parse(text: &str) -> Result<Self, BadAddress> {
         let url = Url::parse(text.trim()).map_err(|_| BadAddress)?;
         let is_http = matches!(url.scheme(), "http" | "https") && url.has_host();
@@ -31,7 +31,7 @@ impl Address {
         Ok(Self { url })
     }
 
-    /// The URL of a resource there. `path` is escaped piece by piece.
+    /// The URL of a resource at this address. Each segment of `path` is escaped.
     pub(crate) fn join(&self, path: &[&str], query: &[(&str, &str)]) -> Url {
         let mut url = self.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         for text in [
             "",
             "localhost:8081",

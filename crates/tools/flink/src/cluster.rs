@@ -1,4 +1,4 @@
-//! A cluster of Flink, and its jobs.
+//! A client for a Flink cluster and its jobs.
 
 use std::fmt;
 
@@ -14,23 +14,23 @@ use crate::http::{Body, Http};
 use crate::limits::CALL_MAX;
 use crate::problem::Problem;
 
-/// The id of a job: 32 hexadecimal digits. Who starts a job may choose it, and so start it once however often that is tried.
+/// A job ID: 32 hexadecimal digits. The submitter may choose it, which makes retried submissions idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct JobId(String);
 
-/// A text is not the id of a job.
+/// The error for an invalid job ID.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error("a Flink job ID must be 32 hexadecimal digits")]
 pub struct NoJobId;
 
 impl JobId {
-    /// One that nobody has used yet.
+    /// Generates a new ID.
     pub fn random() -> Self {
         Self(levada_types::hex(&rand::random::<[u8; 16]>()))
     }
 
-    /// The id as it is written.
+    /// The ID as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -57,36 +57,36 @@ impl fmt::Display for JobId {
     }
 }
 
-/// What a job is doing.
+/// The state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum JobState {
-    /// It has just been given to the cluster.
+    /// The job has just been submitted.
     Initializing,
-    /// It waits for places to run at.
+    /// The job is waiting for task slots.
     Created,
-    /// It runs.
+    /// The job is running.
     Running,
-    /// Something broke, and it is about to end or to start again.
+    /// A task failed, and the job is about to fail or restart.
     Failing,
-    /// It has ended by a failure.
+    /// The job has failed.
     Failed,
-    /// It is being cancelled.
+    /// The job is being cancelled.
     Cancelling,
-    /// It was cancelled.
+    /// The job was cancelled.
     Canceled,
-    /// It has come to its end, or was stopped with a savepoint.
+    /// The job completed, or was stopped with a savepoint.
     Finished,
-    /// It starts again after a failure.
+    /// The job is restarting after a failure.
     Restarting,
-    /// Its job manager has gone, and another one may take it up.
+    /// The job manager stopped, and another one may recover the job.
     Suspended,
-    /// Its job manager looks for what it had been doing.
+    /// The job manager is recovering the job's state.
     Reconciling,
 }
 
 impl JobState {
-    /// Whether nothing more will come of it.
+    /// Whether the state is terminal.
     pub fn is_over(self) -> bool {
         matches!(self, Self::Failed | Self::Canceled | Self::Finished)
     }
@@ -100,18 +100,18 @@ pub struct Job {
     pub id: JobId,
     /// Its name.
     pub name: String,
-    /// What it is doing.
+    /// Its state.
     pub state: JobState,
     /// When it was started, in milliseconds since 1970.
     #[serde(rename = "start-time")]
     pub started_ms: i64,
-    /// Its steps, by id.
+    /// The vertices of its job graph.
     #[serde(default)]
     vertices: Vec<Vertex>,
 }
 
 impl Job {
-    /// Whether it runs with each of its tasks.
+    /// Whether the job and all of its tasks are running.
     pub fn runs_whole(&self) -> bool {
         let is_running = |v: &Vertex| matches!(v.status.as_str(), "RUNNING" | "FINISHED");
         self.state == JobState::Running && self.vertices.iter().all(is_running)
@@ -124,55 +124,55 @@ struct Vertex {
     status: String,
 }
 
-/// What a cluster is.
+/// A cluster's version and capacity.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Overview {
     /// The version of Flink, such as 1.20.3.
     pub flink_version: String,
-    /// Its task managers.
+    /// The number of task managers.
     pub taskmanagers: u32,
-    /// Places for tasks.
+    /// The number of task slots.
     pub slots_total: u32,
-    /// Those that are free.
+    /// The number of free task slots.
     pub slots_available: u32,
 }
 
-/// A cluster of Flink, by its REST API.
+/// A client of a Flink cluster's REST API.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub(crate) http: Http,
 }
 
 impl Cluster {
-    /// The one at an address. Nothing is asked yet.
+    /// Creates a client without connecting.
     ///
     /// # Errors
-    /// This process can speak to nobody.
+    /// The HTTP client cannot be created.
     pub fn new(address: Address) -> Result<Self, FlinkError> {
         let http = Http::new(address, "Flink cluster")?;
         Ok(Self { http })
     }
 
-    /// Where it is.
+    /// The cluster's address.
     pub fn address(&self) -> &Address {
         &self.http.address
     }
 
-    /// What the cluster is.
+    /// Fetches the cluster's version and capacity.
     ///
     /// # Errors
-    /// It does not answer.
+    /// The cluster is unreachable.
     #[boxed]
     pub async fn overview(&self) -> Result<Overview, FlinkError> {
         let overview = self.http.get(&["overview"]).await;
         overview.map_err(|error| self.http.foreign_if_unknown(error))
     }
 
-    /// A job, if the cluster knows it. Of what has ended it forgets the oldest.
+    /// Fetches a job, if the cluster knows it. Flink evicts the oldest finished jobs.
     ///
     /// # Errors
-    /// It does not answer.
+    /// The cluster is unreachable.
     #[boxed]
     pub async fn job(&self, id: &JobId) -> Result<Option<Job>, FlinkError> {
         match self.http.get(&["jobs", id.as_str()]).await {
@@ -181,10 +181,10 @@ impl Cluster {
         }
     }
 
-    /// Why a job failed, or what made it start again the last time.
+    /// The cause of a job's failure or last restart.
     ///
     /// # Errors
-    /// The cluster does not answer, or does not know the job.
+    /// The cluster is unreachable, or does not know the job.
     #[boxed]
     pub async fn failure(&self, id: &JobId) -> Result<Option<Problem>, FlinkError> {
         let answer: Value = self.http.get(&["jobs", id.as_str(), "exceptions"]).await?;
@@ -193,11 +193,10 @@ impl Cluster {
         Ok(trace.map(Problem::of_trace))
     }
 
-    /// From where a job could go on: its newest checkpoint, if the cluster writes them where others can read them, or its newest savepoint
-    /// if that is newer. A job that was stopped with a savepoint has that one.
+    /// The path from which a job can resume: its newest externalized checkpoint or savepoint, whichever is newer.
     ///
     /// # Errors
-    /// The cluster does not answer, or does not know the job.
+    /// The cluster is unreachable, or does not know the job.
     #[boxed]
     pub async fn resume_point(&self, id: &JobId) -> Result<Option<String>, FlinkError> {
         let path = ["jobs", id.as_str(), "checkpoints"];
@@ -216,10 +215,10 @@ impl Cluster {
         Ok(newest.and_then(|point| Some(point["external_path"].as_str()?.to_owned())))
     }
 
-    /// Whether the cluster itself takes jobs up again after the death of its job manager. One that does not forgets them.
+    /// Whether the cluster recovers jobs after its job manager fails. Otherwise they are lost.
     ///
     /// # Errors
-    /// The cluster does not answer.
+    /// The cluster is unreachable.
     #[boxed]
     pub async fn remembers_jobs(&self) -> Result<bool, FlinkError> {
         #[derive(Deserialize)]
@@ -237,10 +236,10 @@ impl Cluster {
         }))
     }
 
-    /// Ends a job without a savepoint. One that has ended stays as it is.
+    /// Cancels a job without a savepoint. Does nothing if the job has ended.
     ///
     /// # Errors
-    /// The cluster does not answer, or does not know the job.
+    /// The cluster is unreachable, or does not know the job.
     #[boxed]
     pub async fn cancel(&self, id: &JobId) -> Result<(), FlinkError> {
         let url = self.http.address.join(&["jobs", id.as_str()], &[]);
@@ -249,7 +248,7 @@ impl Cluster {
             .ask(Method::PATCH, url, Body::Json(json!({})), CALL_MAX)
             .await;
         match cancelled {
-            // It is over already.
+            // The job has already ended.
             Err(FlinkError::Refused(_))
                 if self.job(id).await?.is_some_and(|j| j.state.is_over()) =>
             {
@@ -259,10 +258,10 @@ impl Cluster {
         }
     }
 
-    /// How far a job is behind its streams, in milliseconds: the most that any source says, if one says it.
+    /// A job's lag in milliseconds: the maximum that any of its sources reports.
     ///
     /// # Errors
-    /// The cluster does not answer.
+    /// The cluster is unreachable.
     #[boxed]
     pub async fn lag_ms(&self, job: &Job) -> Result<Option<u64>, FlinkError> {
         const LAG: &str = "millisBehindLatest";
@@ -305,7 +304,7 @@ impl Cluster {
     }
 }
 
-/// Figures that are asked for by one URL.
+/// Maximum metric names in one request URL.
 const METRICS_AT_ONCE: usize = 32;
 
 #[derive(Deserialize)]

@@ -1,37 +1,37 @@
-//! Why a call to Flink gave nothing.
+//! The errors of requests to Flink.
 
 use thiserror::Error;
 
 use crate::problem::Problem;
 
-/// A call to Flink gave nothing.
+/// Why a request to Flink failed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum FlinkError {
-    /// Nobody answers there. The call may have been heard all the same.
+    /// No response was received. Flink may still have executed the request.
     #[error("Flink at {address} is not responding: {why}")]
     Unanswered {
-        /// Where.
+        /// The server's address.
         address: String,
         /// The innermost cause.
         why: String,
     },
-    /// Flink has something against it.
+    /// Flink rejected the request.
     #[error("{0}")]
     Refused(Problem),
-    /// Flink does not know what was asked for: a job, a session, a JAR.
+    /// The job, session or JAR does not exist.
     #[error("{0}")]
     Unknown(Problem),
-    /// What answers is no Flink, or one of another kind than expected.
+    /// The server is not the expected kind of Flink endpoint.
     #[error("the server at {address} is not a {expected}: {why}")]
     Foreign {
-        /// Where.
+        /// The server's address.
         address: String,
         /// `Flink` or `SQL gateway of Flink`.
         expected: &'static str,
-        /// What it answers.
+        /// What was unexpected about the response.
         why: String,
     },
-    /// More than the limit that is named.
+    /// A size limit was exceeded.
     #[error("{what} exceeds the limit of {limit} bytes")]
     TooLong {
         /// What is too long.

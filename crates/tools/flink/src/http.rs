@@ -1,4 +1,4 @@
-//! Calls, within limits of time and length.
+//! HTTP requests with timeouts and size limits.
 
 use std::time::Duration;
 
@@ -14,16 +14,16 @@ use crate::error::FlinkError;
 use crate::limits::{ANSWER_BYTES_MAX, CALL_MAX, CONNECT_MAX};
 use crate::problem::Problem;
 
-/// Asks one address.
+/// An HTTP client for one address.
 #[derive(Clone, Debug)]
 pub(crate) struct Http {
     client: reqwest::Client,
     pub(crate) address: Address,
-    /// What should answer there.
+    /// The expected kind of server, for error messages.
     expected: &'static str,
 }
 
-/// What is sent.
+/// A request body.
 pub(crate) enum Body {
     None,
     Json(Value),
@@ -69,7 +69,7 @@ impl Http {
             .await
     }
 
-    /// Reads an answer into its type.
+    /// Sends a request and decodes its response.
     pub(crate) async fn read<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -135,7 +135,7 @@ impl Http {
                 why: format!("HTTP status {status}"),
             });
         }
-        // Some answers have no body.
+        // Some responses have no body.
         let parsed = if answer.is_empty() && status.is_success() {
             Some(Value::Null)
         } else {
@@ -150,7 +150,7 @@ impl Http {
         let Some(errors) = parsed["errors"].as_array() else {
             return Err(self.foreign(format!("unexpected response with HTTP status {status}")));
         };
-        // The first says where in Flink something went wrong, the last has the causes.
+        // The first error only locates the failure within Flink; the last has the causes.
         let problem = errors.iter().rev().find_map(|error| {
             let problem = Problem::of_trace(error.as_str()?);
             (!problem.message.is_empty()).then_some(problem)
@@ -165,7 +165,7 @@ impl Http {
         })
     }
 
-    /// What each Flink of this kind knows is unknown here.
+    /// For paths that every Flink of this kind serves: a not-found error means that the server is something else.
     pub(crate) fn foreign_if_unknown(&self, error: FlinkError) -> FlinkError {
         match error {
             FlinkError::Unknown(problem) => self.foreign(problem.message),

@@ -1,4 +1,4 @@
-//! Jobs that are programs: JARs.
+//! Uploads, runs and deletes JARs.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::error::FlinkError;
 use crate::http::Body;
 use crate::limits::{CALL_MAX, JAR_BYTES_MAX, RUN_MAX, UPLOAD_MAX};
 
-/// A JAR that a cluster has. It is gone with the cluster's job manager.
+/// An uploaded JAR. It is lost when the job manager restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Jar(String);
@@ -21,17 +21,17 @@ pub struct Jar(String);
 /// How a JAR is run.
 #[derive(Clone, Debug, Default)]
 pub struct Run {
-    /// The id that the job gets: a JAR that starts several jobs fails with one.
+    /// The job's ID. If it is set, a JAR that starts several jobs fails.
     pub job: Option<JobId>,
     /// The class whose `main` runs, if the JAR's manifest does not name it.
     pub entry_class: Option<String>,
-    /// What `main` is given.
+    /// The arguments of `main`.
     pub arguments: Vec<String>,
-    /// Tasks of each step, if not as many as the cluster has as a setting.
+    /// Overrides the cluster's default parallelism.
     pub parallelism: Option<u32>,
     /// The savepoint that it starts from.
     pub savepoint: Option<String>,
-    /// Whether it starts though the savepoint has state that the program no longer knows.
+    /// Whether to start even if the savepoint has state that the program no longer uses.
     pub drops_state: bool,
     /// Flink's settings for this job.
     pub settings: BTreeMap<String, String>,
@@ -41,7 +41,7 @@ impl Cluster {
     /// Uploads a JAR.
     ///
     /// # Errors
-    /// It is too long, or the cluster takes none (`web.submit.enable`).
+    /// The JAR is too large, or the cluster disables uploads (`web.submit.enable`).
     #[boxed]
     pub async fn upload(&self, jar: &Bytes) -> Result<Jar, FlinkError> {
         if jar.len() > JAR_BYTES_MAX {
@@ -60,7 +60,7 @@ impl Cluster {
         let kind = format!("multipart/form-data; boundary={boundary}");
         let body = Body::Bytes(kind, vec![head.into(), jar.clone(), tail.into()]);
         let answer: Value = self.http.read(Method::POST, url, body, UPLOAD_MAX).await?;
-        // A path on Flink's disk, whose last part is the id.
+        // A path on Flink's disk, whose last component is the ID.
         let name = answer["filename"].as_str().unwrap_or_default();
         match name.rsplit(['/', '\\']).next() {
             Some(id) if !id.is_empty() => Ok(Jar(id.to_owned())),
@@ -70,10 +70,10 @@ impl Cluster {
         }
     }
 
-    /// Runs a JAR, and answers when its `main` has given the job to the cluster.
+    /// Runs a JAR, and returns when its `main` has submitted the job.
     ///
     /// # Errors
-    /// The cluster does not have the JAR any more ([`FlinkError::Unknown`] or a refusal), or `main` failed.
+    /// The cluster no longer has the JAR ([`FlinkError::Unknown`] or a rejection), or `main` failed.
     #[boxed]
     pub async fn run(&self, jar: &Jar, run: &Run) -> Result<JobId, FlinkError> {
         #[derive(Deserialize)]
@@ -97,10 +97,10 @@ impl Cluster {
         Ok(started.jobid)
     }
 
-    /// Deletes a JAR there. Jobs that came from it go on.
+    /// Deletes an uploaded JAR. Its jobs continue to run.
     ///
     /// # Errors
-    /// The cluster does not answer, or has it no more.
+    /// The cluster is unreachable, or no longer has the JAR.
     #[boxed]
     pub async fn delete_jar(&self, jar: &Jar) -> Result<(), FlinkError> {
         let url = self.http.address.join(&["jars", &jar.0], &[]);

@@ -1,8 +1,8 @@
-//! A client of Apache Flink: of the REST API by which a cluster's jobs are started, watched and stopped ([`Cluster`]), and of the SQL
-//! gateway that makes jobs out of statements ([`SqlGateway`]).
+//! An Apache Flink client: the REST API that starts, monitors and stops jobs ([`Cluster`]), and the SQL gateway
+//! ([`SqlGateway`]).
 //!
-//! Flink asks nobody for a key and runs whatever it is given, so the addresses come from who operates it and never from a caller. This crate
-//! knows nothing of a broker: neither streams nor who may do what.
+//! Flink has no authentication and runs any submitted code, so its addresses must come from the operator, never from a
+//! caller. This crate knows nothing about streams or permissions.
 
 mod address;
 mod cluster;

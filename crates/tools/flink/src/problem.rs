@@ -1,15 +1,15 @@
-//! What Flink says went wrong, without the stack traces that it says it in.
+//! Extracts error messages from Flink's stack traces.
 
 use std::fmt;
 
 use crate::limits::PROBLEM_CHARS_MAX;
 
-/// What went wrong, in Flink's own words.
+/// An error that Flink reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Problem {
-    /// The words of the innermost cause.
+    /// The message of the innermost cause.
     pub message: String,
-    /// Where in a statement, as line and column from 1, if it is about one.
+    /// The 1-based line and column in the statement, if the error has a position.
     pub position: Option<(u32, u32)>,
 }
 
@@ -22,7 +22,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Classes of exceptions whose own words say less than those of what they wrap, and that are innermost at times.
+/// Exception classes that can be innermost but whose messages are too brief on their own.
 const SHORT: [&str; 4] = [
     "java.net.",
     "java.nio.",
@@ -30,8 +30,8 @@ const SHORT: [&str; 4] = [
     "java.lang.InterruptedException",
 ];
 
-/// Before what nobody wants to read: every word that could have stood there, every option that there is, and the options of a table, keys
-/// among them.
+/// Markers at which a message is truncated. They precede lists of expected tokens, supported options, or a table's
+/// options, which can contain keys.
 const REST: [&str; 3] = [
     "Was expecting one of:",
     "Supported options:",
@@ -39,7 +39,7 @@ const REST: [&str; 3] = [
 ];
 
 impl Problem {
-    /// Reads a stack trace of Java.
+    /// Parses a Java stack trace.
     pub(crate) fn of_trace(trace: &str) -> Self {
         let causes = causes(trace);
         let position = causes.iter().rev().find_map(|(_, words)| position(words));
@@ -47,7 +47,7 @@ impl Problem {
         let message = match told.next() {
             None => causes.last().map(|(class, _)| (*class).to_owned()),
             Some((class, words)) if SHORT.iter().any(|short| class.starts_with(short)) => {
-                // What was tried, and why it did not work.
+                // Combine the failed operation with its cause.
                 let tried = told.next().map(|(_, outer)| outer.clone());
                 Some(match tried {
                     Some(outer) if outer.contains(words.as_str()) => outer,
@@ -68,11 +68,11 @@ impl Problem {
     }
 }
 
-/// The exceptions of a trace from the outermost to the innermost: each one's class and words.
+/// The class and message of each exception in a trace, outermost first.
 fn causes(trace: &str) -> Vec<(&str, String)> {
     let mut causes: Vec<(&str, String)> = Vec::new();
     let mut is_rest = false;
-    // A trace may hold the one of another process: of the cluster, in that of the gateway.
+    // A gateway's trace may embed the trace of the cluster.
     let mut is_other = false;
     for line in trace.lines() {
         let bare = line.trim_start();
@@ -96,7 +96,7 @@ fn causes(trace: &str) -> Vec<(&str, String)> {
         if begins.is_none()
             && let Some((_, words)) = causes.last_mut()
         {
-            // Words of several lines.
+            // The message continues on this line.
             words.push(' ');
             words.push_str(bare.trim_end());
             continue;
@@ -127,7 +127,7 @@ fn is_class(text: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'$' | b'_'))
 }
 
-/// The first `line N, column N` in words.
+/// Finds the first `line N, column N` in a message.
 fn position(words: &str) -> Option<(u32, u32)> {
     words.match_indices("line ").find_map(|(at, found)| {
         let (line, rest) = number(&words[at + found.len()..])?;
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_name_is_told_with_its_place() {
+    fn unknown_name_error_has_position() {
         let trace = "<Exception on server side:\norg.apache.flink.table.gateway.api.utils.SqlGatewayException: \
             org.apache.flink.table.gateway.api.utils.SqlGatewayException: Failed to fetchResults.\n\tat a.B.c(D.java:1)\n\
             Caused by: org.apache.flink.table.api.ValidationException: SQL validation failed. From line 2, column 8 to line 2, column 12: \
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_have_stood_there_is_left_out() {
+    fn expected_token_list_is_omitted() {
         let trace = "org.apache.flink.table.api.SqlParserException: SQL parse failed. Encountered \"d\" at line 2, column 6.\n\
             Was expecting one of:\n    <EOF> \n    \"EXCEPT\" ...\n    \n\tat a.B.c(D.java:1)";
         assert_eq!(
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn no_option_of_a_table_is_repeated() {
+    fn table_options_are_omitted() {
         let trace = "org.apache.flink.table.api.ValidationException: Unable to create a source for reading table 'orders'.\n\n\
             Table options are:\n\n'aws.credentials.basic.accesskeyid'='k'\n\t... 32 more\nCaused by: java.net.ConnectException: refused";
         assert_eq!(
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_heard_through_the_gateway() {
+    fn cluster_error_is_extracted_from_gateway_trace() {
         let trace = "<Exception on server side:\norg.apache.flink.table.gateway.service.utils.SqlExecutionException: Failed.\n\
             Caused by: org.apache.flink.runtime.rest.util.RestClientException: [Internal server error., <Exception on server side:\n\
             org.apache.flink.runtime.client.DuplicateJobSubmissionException: Job has already been submitted.\n\tat a.B.c(D.java:1)\n\n\
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn words_without_a_trace_stay_as_they_are() {
+    fn message_without_trace_is_unchanged() {
         for words in ["Job 12 not found", "", "a: b"] {
             assert_eq!(Problem::of_trace(words).to_string(), words);
         }

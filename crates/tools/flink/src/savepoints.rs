@@ -1,4 +1,4 @@
-//! Savepoints: what a job knows at one moment, from which another one goes on.
+//! Savepoints: snapshots of a job's state, from which another job can resume.
 
 use levada_types::boxed;
 use serde::{Deserialize, Serialize};
@@ -10,26 +10,26 @@ use crate::error::FlinkError;
 use crate::limits::POLL_BACKOFF;
 use crate::problem::Problem;
 
-/// A savepoint that was asked for. Who asks may choose the id ([`Trigger::random`]): asked again with the same one, Flink makes no second.
+/// The ID of a savepoint request. The caller chooses it ([`Trigger::random`]), so a retry creates no second savepoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Trigger(String);
 
 impl Trigger {
-    /// One that nobody has used yet.
+    /// Generates a new ID.
     pub fn random() -> Self {
         Self(levada_types::hex(&rand::random::<[u8; 16]>()))
     }
 }
 
-/// What has become of a savepoint.
+/// The status of a savepoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Savepoint {
     /// It is being written.
     InProgress,
-    /// It is there: the path that a job starts from.
+    /// The savepoint is complete, at this path.
     Written(String),
-    /// There is none.
+    /// The savepoint failed.
     Failed(Problem),
 }
 
@@ -40,11 +40,11 @@ struct Asked {
 }
 
 impl Cluster {
-    /// Stops a job with a savepoint. `directory` is one that all of Flink's machines can write, or None for the one that Flink has as a
-    /// setting.
+    /// Stops a job with a savepoint. All Flink nodes must be able to write to `directory`; `None` selects Flink's
+    /// default.
     ///
     /// # Errors
-    /// The cluster does not answer, does not know the job, or has no directory.
+    /// The cluster is unreachable, does not know the job, or has no directory.
     #[boxed]
     pub async fn stop(
         &self,
@@ -57,7 +57,7 @@ impl Cluster {
         Ok(asked.request_id)
     }
 
-    /// Has a savepoint written while the job goes on.
+    /// Triggers a savepoint without stopping the job.
     ///
     /// # Errors
     /// As [`Cluster::stop`].
@@ -75,11 +75,11 @@ impl Cluster {
         Ok(asked.request_id)
     }
 
-    /// What has become of a savepoint. Flink remembers it for five minutes, and not beyond the death of its job manager: it is then
+    /// Fetches the status of a savepoint. After five minutes or a job manager restart, the result is
     /// [`FlinkError::Unknown`].
     ///
     /// # Errors
-    /// The cluster does not answer, or does not know it.
+    /// The cluster is unreachable, or does not know it.
     #[boxed]
     pub async fn savepoint(&self, id: &JobId, trigger: &Trigger) -> Result<Savepoint, FlinkError> {
         let path = ["jobs", id.as_str(), "savepoints", &trigger.0];
@@ -99,10 +99,10 @@ impl Cluster {
         })
     }
 
-    /// Stops a job with a savepoint, and answers where it is. Who must not wait without end puts a time on it.
+    /// Stops a job with a savepoint and returns the savepoint's path. The caller must apply its own timeout.
     ///
     /// # Errors
-    /// As [`Cluster::stop`], or the savepoint could not be written: the job then goes on.
+    /// As [`Cluster::stop`], or the savepoint could not be written, in which case the job continues.
     #[boxed]
     pub async fn stop_and_save(
         &self,
@@ -120,10 +120,10 @@ impl Cluster {
         }
     }
 
-    /// Has the files of a savepoint deleted. One that is gone already is no error.
+    /// Deletes a savepoint's files. Succeeds if they are already deleted.
     ///
     /// # Errors
-    /// The cluster does not answer.
+    /// The cluster is unreachable.
     #[boxed]
     pub async fn dispose(&self, location: &str) -> Result<(), FlinkError> {
         let body = json!({"savepoint-path": location});

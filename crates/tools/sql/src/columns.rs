@@ -1,4 +1,4 @@
-//! The columns of a stream, from the records in it.
+//! Infers a stream's columns from its records.
 
 use std::fmt::{self, Write as _};
 
@@ -124,7 +124,7 @@ impl Type {
         }
     }
 
-    /// The type that takes values of both. Flink writes whatever is no text as JSON into a text.
+    /// The type that holds the values of both. Flink converts non-string values to JSON strings.
     fn or(self, other: Self) -> Self {
         match (self, other) {
             (Self::Unknown, known) | (known, Self::Unknown) => known,
@@ -161,7 +161,7 @@ impl fmt::Display for Type {
 }
 
 impl Columns {
-    /// Those of an object.
+    /// Infers the columns of an object.
     fn of<'a>(members: impl IntoIterator<Item = (&'a String, &'a Value)>, depth: usize) -> Self {
         let known = members.into_iter().take(COLUMNS_MAX);
         Self(
@@ -171,7 +171,7 @@ impl Columns {
         )
     }
 
-    /// Takes a record in.
+    /// Updates the columns from a record.
     pub(crate) fn learn(&mut self, record: &Members) {
         let members = record.0.iter().map(|(name, value)| (name, value));
         self.merge(Self::of(members, DEPTH_MAX));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn types_are_those_that_take_every_value() {
+    fn inferred_types_hold_every_value() {
         let records = [
             r#"{"id": 1, "speed": 3, "is-on": true, "note": null, "mixed": 1}"#,
             r#"{"id": 2, "speed": 3.5, "note": "x", "mixed": "a", "new": 18446744073709551615}"#,
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_nest() {
+    fn nested_objects_become_row_types() {
         let records = [
             r#"{"at": {"lat": 1, "geo-hash": "u"}, "tags": ["a"], "none": {}, "empty": []}"#,
             r#"{"at": {"lat": 1.5, "alt": 2}, "tags": [], "lines": [{"a": 1}, {"b": 2}]}"#,

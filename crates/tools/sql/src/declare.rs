@@ -1,4 +1,4 @@
-//! The tables of streams, as Flink's connectors want them declared.
+//! Generates the `CREATE TABLE` statements of streams for Flink's connectors.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -8,30 +8,30 @@ use levada_client::Credentials;
 use crate::columns::Columns;
 use crate::tokens::{quote, text};
 
-/// Days of an interval, of which Flink takes three digits.
+/// Maximum days of an interval, because Flink accepts three digits.
 const INTERVAL_DAYS_MAX: u64 = 999;
 
-/// How Flink comes to the broker.
+/// How Flink connects to the broker.
 #[derive(Clone, Debug)]
 pub struct Access {
     /// The broker's URL, as Flink's machines reach it.
     pub endpoint: String,
     /// The region of the streams.
     pub region: String,
-    /// The keys, of which an access key alone is enough for a broker that asks for none.
+    /// The credentials. An access key alone suffices for a broker without authentication.
     pub credentials: Credentials,
-    /// Whether Flink finds the keys in its own environment. Else they are in what it is told.
+    /// Whether Flink reads the credentials from its environment instead of the table options.
     pub by_environment: bool,
     /// The DER certificates that a local Flink trusts; empty for Java's own.
     pub trust_store: Vec<Vec<u8>>,
 }
 
-/// From where on a stream is read.
+/// The position at which a stream is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum From {
-    /// The oldest record that is kept.
+    /// The oldest retained record.
     Start,
-    /// What comes from now on.
+    /// Only new records.
     Latest,
     /// A time, as ISO 8601 has it in UTC: `2026-12-24T18:00:00Z`.
     Time(String),
@@ -41,14 +41,14 @@ pub enum From {
 pub(crate) struct Time {
     /// Its name.
     pub(crate) name: String,
-    /// How it follows from the other columns; none: it is the time of the arrival.
+    /// The SQL expression that computes it. `None` uses the arrival time.
     pub(crate) sql: Option<String>,
-    /// For how long windows wait for what is late.
+    /// How long windows wait for late records.
     pub(crate) wait: Duration,
 }
 
 impl Access {
-    /// The keys, as a process of Flink's finds them in its environment.
+    /// The credentials as environment variables of a Flink process.
     pub(crate) fn variables(&self) -> Vec<(&'static str, String)> {
         let keys = &self.credentials;
         let mut variables = vec![
@@ -63,7 +63,7 @@ impl Access {
         variables
     }
 
-    /// The options of a connector, which has a name of its own for what a stream is called.
+    /// The options of a connector. Each connector has its own key for the stream's name.
     fn options(
         &self,
         connector: &str,
@@ -122,7 +122,7 @@ impl Access {
         );
         let mut options = self.options("kinesis", "stream", stream);
         options.push(("json.ignore-parse-errors", "true".to_owned()));
-        // What `watermark` counts on.
+        // The `watermark` module relies on this assigner.
         options.push(("scan.shard-assigner", "uniform".to_owned()));
         match from {
             From::Start => options.push(("scan.stream.initpos", "TRIM_HORIZON".to_owned())),
@@ -173,7 +173,7 @@ impl Access {
     }
 }
 
-/// A time that a watermark is behind the latest record: at least a millisecond, as there may be more of the same one.
+/// Formats the watermark delay. It is at least 1 ms, because several records can have the same timestamp.
 fn interval(wait: Duration) -> String {
     let (secs, ms) = (wait.as_secs(), wait.subsec_millis());
     match (secs, ms) {
@@ -200,7 +200,7 @@ fn with(mut sql: String, options: &[(&str, String)]) -> String {
     sql
 }
 
-/// What is printed of a declaration: no secret is shown.
+/// Masks the secrets in a declaration.
 pub(crate) fn without_secrets(sql: &str) -> String {
     let lines = sql
         .lines()
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_declared_with_its_time() {
+    fn source_declaration_includes_time_column() {
         let mut columns = Columns::default();
         columns.learn(&serde_json::from_str(r#"{"truck-id": "a", "at": 1}"#).unwrap());
         let time = Time {
@@ -263,7 +263,7 @@ CREATE TEMPORARY TABLE `trucks` (
     }
 
     #[test]
-    fn intervals_are_as_short_as_sql_lets_them_be() {
+    fn intervals_use_shortest_sql_form() {
         let told = [0, 1_000, 99_500, 93_784_000].map(|ms| interval(Duration::from_millis(ms)));
         let expected = [
             "'0.001' SECOND",

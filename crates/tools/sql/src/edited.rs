@@ -1,11 +1,11 @@
-//! A statement that was changed before Flink got it, so that what is wrong in it can be shown where the user wrote it.
+//! Tracks the edits to a statement, so that Flink's error positions can be mapped to the user's text.
 
 /// A text made of pieces of another one and of new ones.
 #[derive(Debug, Default)]
 pub(crate) struct Edited<'a> {
     original: &'a str,
     text: String,
-    /// Where pieces of the original begin: here, and there.
+    /// The start offset of each piece in the edited text and in the original.
     pieces: Vec<(usize, usize)>,
 }
 
@@ -17,24 +17,24 @@ impl<'a> Edited<'a> {
         }
     }
 
-    /// Goes on with a piece of the original.
+    /// Appends a range of the original.
     pub(crate) fn keep(&mut self, piece: std::ops::Range<usize>) {
         self.pieces.push((self.text.len(), piece.start));
         self.text.push_str(&self.original[piece]);
     }
 
-    /// Goes on with something new, which stands for what follows in the original from `at` on.
+    /// Appends new text, which replaces the original from `at` on.
     pub(crate) fn add(&mut self, text: &str, at: usize) {
         self.pieces.push((self.text.len(), at));
         self.text.push_str(text);
     }
 
-    /// What Flink gets.
+    /// The edited text.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }
 
-    /// The place in the original, as line and column from 1, for one in the text.
+    /// Maps a 1-based line and column in the edited text to the original.
     pub(crate) fn original(&self, (line, column): (u32, u32)) -> (u32, u32) {
         let begin = match line {
             0 | 1 => 0,
@@ -54,7 +54,7 @@ impl<'a> Edited<'a> {
             .pieces
             .get(piece)
             .map_or(self.original.len(), |(_, there)| *there);
-        // Something new may be longer than what it stands for.
+        // A replacement may be longer than the text that it replaces.
         let mut at = (there + at - here)
             .min(next.max(there))
             .min(self.original.len());
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_found_in_the_original() {
+    fn position_is_mapped_to_original() {
         let original = "INSERT INTO a-b\n SELECT é, x FROM t-u WHERE y";
         let query = original.find("SELECT").unwrap();
         let (begin, end) = (

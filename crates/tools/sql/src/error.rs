@@ -1,4 +1,4 @@
-//! Why a query does not run, or no longer.
+//! The errors of queries.
 
 use std::fmt;
 use std::io;
@@ -8,10 +8,10 @@ use thiserror::Error;
 
 use crate::local::LocalError;
 
-/// A query does not run, or no longer.
+/// Why a query failed.
 #[derive(Debug, Error)]
 pub enum SqlError {
-    /// Something in the file is wrong.
+    /// The script has an error.
     #[error("{0}")]
     Wrong(Wrong),
     /// The file has no statement.
@@ -20,10 +20,10 @@ pub enum SqlError {
     /// Flink is not on this machine, or does not start.
     #[error(transparent)]
     Local(#[from] LocalError),
-    /// Flink does not answer.
+    /// A request to Flink failed.
     #[error(transparent)]
     Flink(FlinkError),
-    /// The broker refuses a stream.
+    /// A request to the broker failed.
     #[error(transparent)]
     Broker(#[from] levada_client::Error),
     /// The results can't be written.
@@ -31,14 +31,14 @@ pub enum SqlError {
     Io(#[from] io::Error),
 }
 
-/// What is wrong in a file, and where.
+/// An error in a script, with its position.
 #[derive(Debug)]
 pub struct Wrong {
-    /// As the user named it.
+    /// The file name, as the user specified it.
     pub(crate) file: String,
     /// Line and column, from 1.
     pub(crate) at: Option<(u32, u32)>,
-    /// What is wrong.
+    /// The error message.
     pub(crate) message: String,
 }
 
@@ -58,7 +58,8 @@ impl From<FlinkError> for SqlError {
     }
 }
 
-/// Flink's words without what only its makers need: classes, every token that could have stood there, and the place, which is told before.
+/// Simplifies Flink's message: removes class names, lists of expected tokens, and the position, which is printed
+/// separately.
 pub(crate) fn plain(problem: &Problem) -> String {
     let mut words = problem.message.as_str();
     for end in [
@@ -92,7 +93,7 @@ pub(crate) fn plain(problem: &Problem) -> String {
     words
 }
 
-/// The word that SQL has for itself, where a name was probably meant.
+/// The reserved word that was probably meant as a name.
 fn encountered(words: &str) -> Option<&str> {
     let (_, rest) = words.split_once("Encountered \"")?;
     let (found, _) = rest.split_once('"')?;
@@ -107,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flinks_words_are_short() {
+    fn flink_messages_are_simplified() {
         for (message, expected) in [
             (
                 "SQL parse failed. Encountered \"time\" at line 1, column 8.\nWas expecting one of:\n    \"*\" ...",

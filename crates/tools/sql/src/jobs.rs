@@ -1,5 +1,5 @@
-//! Jobs that write into streams, in a Flink on this machine. Each has a small cluster of its own in that process, and ends with a savepoint: so what it has
-//! gathered is written, and it can go on from there.
+//! `INSERT` jobs in a local Flink. Each has its own mini cluster in that process, and stops with a savepoint, which
+//! flushes its output and lets it resume.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,32 +13,32 @@ use crate::error::{SqlError, plain};
 use crate::limits::STOP_MAX;
 use crate::say::{say, saying};
 
-/// Between two looks at a job.
+/// How often a job's state is polled.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// A job.
 pub(crate) struct Job {
     cluster: Cluster,
     id: JobId,
-    /// Which of the query's jobs it is, from 1.
+    /// The job's 1-based number in the script.
     number: usize,
-    /// What was said of its last failure.
+    /// The last reported failure.
     told: String,
 }
 
-/// Where a savepoint of a job is remembered.
+/// The file that stores the path of a job's savepoint.
 fn note(state: &Path, number: usize) -> PathBuf {
     state.join(format!("job-{number}"))
 }
 
-/// The savepoint that a job goes on from.
+/// The savepoint from which a job resumes.
 pub(crate) fn remembered(state: Option<&Path>, number: usize) -> Option<String> {
     let known = fs::read_to_string(note(state?, number)).ok()?;
     Some(known.trim().to_owned()).filter(|known| !known.is_empty())
 }
 
 impl Job {
-    /// The one whose cluster listens on a port of the loopback.
+    /// Connects to the job whose cluster listens on this loopback port.
     pub(crate) fn new(port: u16, id: JobId, number: usize) -> Result<Self, SqlError> {
         let address =
             Address::parse(&format!("http://127.0.0.1:{port}")).map_err(std::io::Error::other)?;
@@ -51,7 +51,7 @@ impl Job {
         })
     }
 
-    /// Waits until it has ended, and says when it has to start again.
+    /// Waits until the job ends, and reports its restarts.
     #[boxed(?Send)]
     pub(crate) async fn ended(&mut self) -> Result<(), SqlError> {
         loop {
@@ -61,7 +61,7 @@ impl Job {
                 Ok(Some(job)) if matches!(job.state, JobState::Finished | JobState::Canceled) => {
                     return Ok(());
                 }
-                // Its cluster ends with it.
+                // The job's cluster shuts down with it.
                 Ok(None) | Err(FlinkError::Unanswered { .. }) => {
                     return match self.told.is_empty() {
                         true => Ok(()),
@@ -86,7 +86,7 @@ impl Job {
         }
     }
 
-    /// Ends it with a savepoint, which is remembered in `state`.
+    /// Stops the job with a savepoint, and stores the savepoint's path in `state`.
     pub(crate) async fn stop(&self, state: Option<&Path>, scratch: &Path) {
         let directory = state.unwrap_or(scratch).join("savepoints");
         let Ok(directory) = std::path::absolute(directory) else {

@@ -1,13 +1,14 @@
-//! SQL over streams: a file with a query, and it runs.
+//! Runs SQL scripts over streams.
 //!
-//! The engine is Apache Flink, beside Levada and never inside: a process of this machine ([`Place`]), or a cluster that somebody runs. This crate
-//! declares the tables that a query names, gives it to Flink's SQL gateway, and shows what comes back. It is a client of AWS's API and of
-//! Flink's, and knows nothing of how a broker works.
+//! The engine is Apache Flink, which always runs outside Levada: as a local process ([`FlinkInstallation`]), or as a
+//! cluster. This crate declares the tables that a query names, submits it to Flink's SQL gateway, and displays the
+//! results. It is only a client of AWS's and Flink's APIs.
 //!
-//! - `tokens` and `names` find the tables of a statement, `edited` brings Flink's complaints back to the user's file.
-//! - `stream` looks into a stream; `columns`, `time` and `watermark` say what its table is; `declare` writes that down.
+//! - `tokens` and `names` find a statement's tables; `edited` maps Flink's error positions to the user's file.
+//! - `stream` samples a stream; `columns`, `time` and `watermark` infer its table; `declare` generates the declaration.
 //! - `reference` provides the tables of CSV files, which `csv_table` parses.
-//! - `local` starts Flink here; `run` runs the statements, which `prepare` has made ready; `jobs` are those that write; `show` is what people see.
+//! - `local` starts Flink; `prepare` rewrites statements and `run` runs them; `jobs` manages `INSERT` jobs; `show`
+//!   displays results.
 //!
 //! The binary's `levada sql` calls [`run`], [`declare`] and [`stop`].
 

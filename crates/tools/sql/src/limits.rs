@@ -1,28 +1,28 @@
-//! What a query may take, besides what Flink itself needs.
+//! The limits of a query, apart from Flink's own.
 
 use std::time::Duration;
 
-/// Records of each shard that are looked at for a table's columns.
+/// Records per shard that are sampled to infer columns.
 pub(crate) const SAMPLE_RECORDS: usize = 100;
-/// Shards that are looked at for a table's columns.
+/// Shards that are sampled to infer columns.
 pub(crate) const SAMPLE_SHARDS: usize = 64;
-/// Calls for records of one shard: behind a split there are shards without any.
+/// Maximum GetRecords requests per sampled shard. After a split, some shards are empty.
 pub(crate) const SAMPLE_CALLS: usize = 5;
-/// Columns of a table, and of each row in it.
+/// Maximum columns of a table, and fields of a nested row.
 pub(crate) const COLUMNS_MAX: usize = 500;
-/// Objects in objects; what is deeper is a text.
+/// Maximum nesting depth of objects. Deeper ones become strings.
 pub(crate) const DEPTH_MAX: usize = 8;
-/// Tasks of each step that are chosen without being asked for.
+/// Maximum parallelism that is chosen automatically.
 pub(crate) const PARALLELISM_MAX: usize = 64;
-/// Pages of shards.
+/// Maximum pages of ListShards.
 pub(crate) const PAGES_MAX: usize = 100;
-/// Time that Flink has until it answers for the first time.
+/// Timeout of Flink's startup.
 pub(crate) const START_MAX: Duration = Duration::from_secs(180);
-/// Time that Flink has to end. After a first start it keeps its classes for the next ones in it.
+/// Timeout of Flink's shutdown, which includes writing the class archive after a first start.
 pub(crate) const END_MAX: Duration = Duration::from_secs(60);
 /// Time that a job has to end with a savepoint.
 pub(crate) const STOP_MAX: Duration = Duration::from_secs(60);
-/// Lines that Flink wrote last, which are shown when it breaks.
+/// The last lines of Flink's log that are shown if it fails.
 pub(crate) const LOG_LINES_MAX: usize = 8;
 /// Bytes of such a line.
 pub(crate) const LOG_LINE_BYTES_MAX: u64 = 4_096;

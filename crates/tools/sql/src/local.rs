@@ -1,6 +1,6 @@
-//! A whole Flink on this machine, for one command: its SQL gateway in a process of its own, which runs jobs in itself. It ends with the command.
+//! Runs a local Flink for one command: a SQL gateway process that executes jobs in-process and exits with the command.
 //!
-//! Flink asks nobody for a key, so it listens on the loopback alone.
+//! Flink has no authentication, so it listens only on the loopback interface.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
@@ -22,13 +22,13 @@ use tokio::time::{sleep, timeout};
 use crate::limits::{END_MAX, START_MAX};
 use crate::log::Log;
 
-/// What Maven puts a Flink by into the directory where it is looked for.
+/// The Maven POM that downloads Flink into the expected directory.
 pub const POM: &str = include_str!("pom.xml");
-/// Between two questions whether Flink answers yet. It tells nobody.
+/// How often a starting Flink is polled.
 const ASK_EVERY: Duration = Duration::from_millis(50);
-/// JARs without which nothing runs, by what their names have in them.
+/// Substrings of the names of the required JARs.
 const WANTED: [&str; 2] = ["flink-sql-gateway", "connector-kinesis"];
-/// Packages of Java's own that Flink looks into, to write their objects down.
+/// The JDK packages that Flink accesses by reflection to serialize objects.
 const OPENED: [&str; 11] = [
     "java.io",
     "java.lang",
@@ -50,13 +50,13 @@ pub struct Place {
     pub flink: PathBuf,
     /// The program `java`.
     pub java: PathBuf,
-    /// Words before the command, by which the process ends with this one even if this one is killed.
+    /// The arguments before the command that make the process exit with this one, even if this one is killed.
     pub launcher: Vec<OsString>,
-    /// Settings of Flink's that this machine decides: where the buckets of `s3://` are, and the keys for them.
+    /// Machine-specific Flink settings: the endpoint and credentials for `s3://`.
     pub settings: Vec<(&'static str, String)>,
 }
 
-/// Why there is no Flink on this machine.
+/// Why a local Flink cannot be started.
 #[derive(Debug, Error)]
 pub enum LocalError {
     /// JARs are missing.
@@ -80,24 +80,24 @@ pub enum LocalError {
     Java {
         /// The program.
         java: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         error: io::Error,
     },
-    /// It ended while it started.
+    /// Flink exited during startup.
     #[error("Flink exited during startup ({status}): {said}")]
     Ended {
-        /// How.
+        /// The exit status.
         status: ExitStatus,
-        /// What it said last.
+        /// The last lines of its log.
         said: String,
     },
-    /// It does not answer.
+    /// Flink did not respond in time.
     #[error("Flink did not start within {} s: {said}", START_MAX.as_secs())]
     Silent {
-        /// What it said last.
+        /// The last lines of its log.
         said: String,
     },
-    /// The system refuses something.
+    /// An I/O error.
     #[error("failed to start Flink: {0}")]
     Io(#[from] io::Error),
     /// See [`FlinkError`].
@@ -113,7 +113,7 @@ pub(crate) struct Local {
     pub(crate) gateway: SqlGateway,
     /// How long it took to start.
     pub(crate) start_took: Duration,
-    /// Where the classes that it has loaded will be kept, if nobody has done that yet.
+    /// The class archive to write at exit, if none exists yet.
     classes: Option<Classes>,
 }
 
@@ -133,7 +133,7 @@ struct Classes {
     kept: PathBuf,
 }
 
-/// A process that has been started and does not answer yet.
+/// A process that has been started but is not ready yet.
 pub(crate) struct Starting {
     local: Local,
     since: Instant,
@@ -169,7 +169,7 @@ impl Place {
         Ok(jars)
     }
 
-    /// The archive of classes for these JARs and this Java: none fits another.
+    /// The path of the class archive, which is specific to these JARs and this Java.
     fn archive(&self, jars: &[PathBuf]) -> PathBuf {
         let mut hasher = DefaultHasher::new();
         let java = fs::canonicalize(&self.java).unwrap_or_else(|_| self.java.clone());
@@ -183,7 +183,7 @@ impl Place {
             .join(format!("classes-{:016x}.jsa", hasher.finish()))
     }
 
-    /// Starts Flink. `is_brief` is for queries that are looked at and not for jobs that run for long: Java then compiles in haste.
+    /// Starts Flink. `is_brief` tunes Java's compiler for interactive queries instead of long-running jobs.
     pub(crate) fn start(
         &self,
         is_brief: bool,
@@ -216,7 +216,7 @@ impl Place {
                 .as_ref()
                 .map_or(&archive, |classes| &classes.written),
         );
-        // Java 11 can't keep classes, and starts without them.
+        // Java 11 cannot archive classes, and ignores the option.
         words.extend([
             "-XX:+IgnoreUnrecognizedVMOptions".into(),
             share,
@@ -245,14 +245,14 @@ impl Place {
             .stdin(Stdio::null())
             .stdout(writer.try_clone()?)
             .stderr(writer)
-            // Ctrl-C is for the command, which ends Flink in order.
+            // Ctrl-C must reach only the command, which shuts Flink down cleanly.
             .process_group(0)
             .kill_on_drop(true);
         let child = command.spawn().map_err(|error| LocalError::Java {
             java: self.java.clone(),
             error,
         })?;
-        // With it go this process's ends of the pipe for writing, so that it ends with the child.
+        // Close this process's write ends of the pipe, so that it reaches EOF when the child exits.
         drop(command);
         let log = Log::default();
         tokio::spawn(
@@ -303,7 +303,7 @@ fn trust_options(directory: &Path, certificates: &[Vec<u8>]) -> io::Result<Vec<O
 }
 
 impl Starting {
-    /// Waits until it answers.
+    /// Waits until Flink responds.
     pub(crate) async fn ready(mut self) -> Result<Local, LocalError> {
         while self.local.gateway.version().await.is_err() {
             if let Some(status) = self.local.child.try_wait()? {
@@ -328,12 +328,12 @@ impl Local {
         &self.directory.0
     }
 
-    /// Whether its end takes a while, as it then writes down what makes the next start faster.
+    /// Whether shutdown will be slow because it writes the class archive.
     pub(crate) const fn learns(&self) -> bool {
         self.classes.is_some()
     }
 
-    /// Ends it in order, and keeps its classes for the next start.
+    /// Shuts Flink down cleanly, and stores its class archive for the next start.
     pub(crate) async fn end(mut self) {
         let Some(classes) = self.classes.take() else {
             return;
@@ -381,7 +381,7 @@ fn config(directory: &Path, port: u16, more: &[(&str, String)]) -> String {
     config
 }
 
-/// A port that nobody listens on now.
+/// Finds a free port.
 pub(crate) fn free_port() -> io::Result<u16> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
         .local_addr()?
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_with_what_gets_it() {
+    fn missing_jar_error_explains_installation() {
         let directory = tempfile::tempdir().unwrap();
         let place = place(directory.path());
         let said = || place.start(true, &[], &[]).err().unwrap().to_string();
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_what_they_were_whatever_is_in_them() {
+    fn settings_with_special_characters_are_preserved() {
         let more = [("s3.secret-key", "it's: #1".to_owned())];
         let written = config(Path::new("/tmp/x"), 1, &more);
         assert!(
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn an_archive_of_classes_is_of_these_jars() {
+    fn class_archive_path_depends_on_jars() {
         let directory = tempfile::tempdir().unwrap();
         let jar = directory.path().join("a.jar");
         fs::write(&jar, "a").unwrap();

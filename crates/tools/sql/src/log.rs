@@ -1,4 +1,4 @@
-//! What a Flink on this machine writes: its last lines, for when it breaks, and how many records it left out.
+//! Follows a local Flink's log: retains the last lines for errors, and counts skipped records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -8,12 +8,12 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 
 use crate::limits::{LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
 
-/// What the connector says of each record that is none of its format.
+/// The connector's message for a record that it cannot deserialize.
 const SKIPPED: &str = "Skipping non-deserializable record";
-/// What stands before the stream's name in the same line.
+/// The prefix of the stream's name in that message.
 const STREAM: &str = "streamName='";
 
-/// What was written so far.
+/// The state collected from the log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log(Arc<Mutex<Known>>);
 
@@ -30,7 +30,7 @@ impl Log {
         let mut line = Vec::new();
         loop {
             line.clear();
-            // What is longer comes as several lines.
+            // A longer line is split.
             let read = (&mut from)
                 .take(LOG_LINE_BYTES_MAX)
                 .read_until(b'\n', &mut line)
@@ -70,7 +70,7 @@ impl Log {
         }
     }
 
-    /// How many records of which stream were left out.
+    /// The number of skipped records by stream.
     pub(crate) fn skipped(&self) -> BTreeMap<String, u64> {
         self.0
             .lock()
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn records_that_are_left_out_are_counted() {
+    async fn skipped_records_are_counted() {
         let skipped = "[x] WARN KinesisDataFetcher - Skipping non-deserializable record at 1 of shard StreamShardHandle{streamName='a-b', shard='{}'}.\n";
         let mut text = skipped.repeat(3);
         for n in 0..LOG_LINES_MAX + 1 {

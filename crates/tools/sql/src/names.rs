@@ -5,11 +5,11 @@ use crate::tokens::{Kind, Token, tokens, unquote};
 /// What a statement does with a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Use {
-    /// It reads it.
+    /// The statement reads the table.
     Read,
-    /// It writes into it.
+    /// The statement writes to the table.
     Write,
-    /// It declares it, or makes a view of this name.
+    /// The statement declares a table or view with this name.
     Declare,
 }
 
@@ -48,12 +48,12 @@ const BEHIND_TABLES: [&str; 11] = [
     "SELECT",
 ];
 
-/// What stands between two parentheses, or outside of all.
+/// The parser state within one level of parentheses.
 #[derive(Clone, Copy, Default)]
 struct Scope {
-    /// A query, and no arguments: there `FROM` is also found in `EXTRACT(YEAR FROM x)`.
+    /// Whether this is a query rather than an argument list, such as `EXTRACT(YEAR FROM x)`.
     is_query: bool,
-    /// Behind `FROM`, where each comma is followed by another table.
+    /// Whether the parser is in a `FROM` clause, where a table follows each comma.
     in_tables: bool,
 }
 
@@ -160,7 +160,7 @@ fn name(tokens: &[Token<'_>], how: Use) -> Option<Named> {
     {
         return None;
     }
-    // Streams are often called truck-positions, which nothing else can mean here.
+    // Accept hyphenated names such as truck-positions, which are unambiguous here.
     let (mut end, mut next) = (first.end(), 1);
     let mut name = first.text.to_owned();
     while let [dash, word, ..] = &tokens[next..]
@@ -175,7 +175,7 @@ fn name(tokens: &[Token<'_>], how: Use) -> Option<Named> {
         (end, next) = (word.end(), next + 2);
     }
     let follows = tokens.get(next);
-    // A function, but where columns may follow the name.
+    // A parenthesis indicates a function, except where a column list may follow.
     let is_function = how == Use::Read && follows.is_some_and(|t| t.is_symbol('('));
     let is_path = follows.is_some_and(|t| t.is_symbol('.'));
     (!is_function && !is_path).then_some(Named {
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_are_found_where_sql_has_them() {
+    fn table_names_are_found_in_all_clauses() {
         for (sql, expected) in [
             ("SELECT a, b FROM orders", "r:orders"),
             (
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_looks_like_a_table_is_left_alone() {
+    fn non_table_names_are_ignored() {
         for sql in [
             "SELECT EXTRACT(YEAR FROM t), TRIM(BOTH ' ' FROM s), a IS DISTINCT FROM b",
             "SELECT * FROM db.t",

@@ -1,4 +1,4 @@
-//! What a statement needs before Flink can run it: its tables declared, its names in quotes, the settings of its kind.
+//! Prepares a statement for Flink: declares its tables, quotes their names, and applies settings.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,21 +20,21 @@ use crate::sinks::{self, Sink};
 use crate::sources::{Sources, nearest};
 use crate::tokens::{quote, text, tokens};
 
-/// The view by which a query's columns are asked for.
+/// The temporary view that is used to obtain a query's columns.
 const COLUMNS_VIEW: &str = "levada_columns";
 
-/// Memory for windows, joins and the like, in MiB: of one task, and of all together at least. Flink has the latter for any number of tasks,
-/// and does not start a window with too little.
+/// Managed memory for windows and joins in MiB: per task, and the minimum in total. Flink divides the total among all
+/// tasks, and cannot start a window with too little.
 const TASK_MIB: usize = 8;
 const TASKS_MIB_MIN: usize = 128;
 
-/// Tasks that begin at about the same time on one machine.
+/// The number of tasks that start concurrently on one machine.
 const TASKS_AT_ONCE: usize = 16;
 
-/// How a job that writes recovers on this machine.
+/// The recovery settings of a local `INSERT` job.
 const HERE: [(&str, &str); 5] = [
     ("execution.checkpointing.interval", "5 s"),
-    // A broker that is away for a minute is waited for.
+    // Tolerate a broker outage of one minute.
     ("restart-strategy.type", "failure-rate"),
     ("restart-strategy.failure-rate.delay", "3 s"),
     (
@@ -47,13 +47,13 @@ const HERE: [(&str, &str); 5] = [
     ),
 ];
 
-/// What is known while the statements run.
+/// The state of a running script.
 pub(crate) struct Run<'a> {
     query: &'a Query,
     broker: &'a Client,
     pub(crate) sources: Sources,
     pub(crate) references: References,
-    /// Tables that are there, and streams that have one.
+    /// The names that already have a table.
     pub(crate) declared: BTreeSet<String>,
 }
 
@@ -68,7 +68,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Looks into the streams that are read, while Flink starts. What is missing is said before anything runs.
+    /// Samples the source streams while Flink starts, and reports missing ones before any statement runs.
     #[boxed(?Send)]
     pub(crate) async fn look(&mut self, found: &[Statement<'_>]) -> Result<(), SqlError> {
         self.references = References::load(self.query, self.broker, found).await?;
@@ -110,7 +110,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// What Flink complains about, at its place in the user's file.
+    /// Maps a Flink error to its position in the user's file.
     pub(crate) fn locate(
         &self,
         statement: &Statement<'_>,
@@ -121,7 +121,7 @@ impl<'a> Run<'a> {
             return SqlError::Flink(error);
         };
         let message = plain(&problem);
-        // What names no place is about the whole statement.
+        // An error without a position refers to the whole statement.
         let position = problem
             .position
             .map_or((1, 1), |place| sent.original(place));
@@ -143,7 +143,7 @@ impl<'a> Run<'a> {
             .unwrap_or_else(|| self.sources.parallelism())
     }
 
-    /// How many times longer than a few the tasks of a query take until all of them have begun, on one machine.
+    /// The factor by which the query's tasks start more slowly on one machine than a few tasks would.
     pub(crate) fn crowd(&self) -> u32 {
         u32::try_from(self.parallelism().div_ceil(TASKS_AT_ONCE)).unwrap_or(u32::MAX)
     }
@@ -153,7 +153,7 @@ impl<'a> Run<'a> {
         Ok(self.sources.declare(self.broker, name, how).await?)
     }
 
-    /// Declares what a statement names, and answers the statement with these names in quotes.
+    /// Declares a statement's tables, and returns the statement with their names quoted.
     #[boxed(?Send)]
     pub(crate) async fn prepare<'s>(
         &mut self,
@@ -168,7 +168,7 @@ impl<'a> Run<'a> {
         {
             return Ok(replacement);
         }
-        // All of them before the first is declared, as how many there are decides how each is read.
+        // Find all sources before declaring the first, because their number affects how each is read.
         let is_new =
             |named: &&Named| named.how == Use::Read && !self.declared.contains(&named.name);
         let new: Vec<Named> = all.iter().filter(is_new).cloned().collect();
@@ -258,7 +258,7 @@ impl<'a> Run<'a> {
                     .unwrap_or_default()
             };
             let name = renamed.get(at).map_or(field(0), String::as_str);
-            // A time may say that windows go by it, which is no part of its type.
+            // Strip the time attribute marker, which is not part of the type.
             let of = field(1).split(" *").next().unwrap_or_default();
             (name.to_owned(), of.to_owned())
         });
@@ -271,8 +271,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Sets what differs between a query that is looked at and a job that writes: rows that are shown must not wait for checkpoints, and a
-    /// job has to go on after a failure with what it had. What the file sets itself stays as it is.
+    /// Applies the settings that differ between an interactive query, whose rows must not wait for checkpoints, and an
+    /// `INSERT` job, which must recover its state. The script's own settings take precedence.
     pub(crate) async fn modes(&self, session: &Session, is_query: bool) -> Result<(), SqlError> {
         let tasks = self.parallelism();
         let (parallelism, memory) = (
@@ -302,7 +302,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Says where the next job's own cluster listens, and what it goes on from.
+    /// Sets the port of the next job's mini cluster, and the savepoint from which the job resumes.
     pub(crate) async fn place(&self, session: &Session, number: usize) -> Result<u16, SqlError> {
         let port = free_port()?;
         set(session, "rest.bind-port", &port.to_string()).await?;
@@ -322,7 +322,7 @@ pub(crate) async fn set(session: &Session, name: &str, value: &str) -> Result<()
     Ok(())
 }
 
-/// A part of a statement with its tables' names in quotes: names of streams have dashes, and words that SQL has for itself.
+/// Quotes the table names in a range of a statement, because stream names can contain hyphens and reserved words.
 fn quoted<'a>(
     statement: &'a str,
     part: std::ops::Range<usize>,
@@ -351,7 +351,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_quoted_where_they_stand() {
+    fn table_names_are_quoted_in_place() {
         let sql = "INSERT INTO a-b SELECT * FROM order WHERE x-y > 1";
         let all = names(sql);
         assert_eq!(

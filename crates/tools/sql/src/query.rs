@@ -1,4 +1,4 @@
-//! What is to be run, and how: all that the command says.
+//! A script and the options for running it.
 
 use std::path::PathBuf;
 
@@ -12,34 +12,34 @@ use crate::show::Form;
 /// Where queries run.
 #[derive(Clone, Debug)]
 pub enum Engine {
-    /// In a Flink of this command's own.
+    /// In a local Flink that the command starts.
     Here(Place),
     /// On a cluster, by its SQL gateway.
     Cluster(Address),
 }
 
-/// What is to be run, and how.
+/// A script and its options.
 #[derive(Clone, Debug)]
 pub struct Query {
-    /// What the text is called in complaints about it.
+    /// The script's name in error messages.
     pub file: String,
     /// The statements.
     pub text: String,
-    /// How Flink comes to the streams.
+    /// How Flink connects to the broker.
     pub access: Access,
     /// The external object store of `s3://` paths. The default is the broker's built-in buckets.
     pub store: Option<Client>,
-    /// From where on they are read.
+    /// The position at which streams are read.
     pub from: From,
     /// Where the statements run.
     pub engine: Engine,
-    /// Tasks of each step, if not as many as the streams need.
+    /// Overrides the parallelism that is derived from the streams.
     pub parallelism: Option<usize>,
-    /// Whether streams are made that are written and missing.
+    /// Whether missing output streams are created.
     pub makes: bool,
     /// The savepoint that the first job starts from.
     pub savepoint: Option<String>,
-    /// Where jobs in a Flink of this command's own are remembered when they end, so that they go on the next time.
+    /// The directory in which local jobs store their savepoints, to resume in the next run.
     pub state: Option<PathBuf>,
     /// How rows are shown.
     pub form: Form,

@@ -26,14 +26,15 @@ use crate::stream::now_ms;
 use crate::tokens::{text, tokens};
 use crate::type_check::TypeChecks;
 
-/// Between two questions whether rows have come, as Flink tells nobody.
+/// How often new rows are polled.
 const ROWS_EVERY: Duration = Duration::from_millis(50);
-/// After so long without records a shard holds no window back. On a machine that is slow to start, the first records take longer.
+/// A shard without records for this long no longer holds back the watermark. The time is extended on a machine that
+/// starts slowly.
 const IDLE_MIN: Duration = Duration::from_secs(5);
-/// The same where rows are written: a shard that is only slow would lose records by it.
+/// The idle timeout of `INSERT` jobs. It is longer, because a shard that is merely slow would lose records.
 const IDLE_WRITTEN: Duration = Duration::from_secs(30);
 
-/// What was started, and has to end with the command.
+/// The resources that must be stopped when the command ends.
 #[derive(Default)]
 struct Started {
     local: Option<Local>,
@@ -52,7 +53,7 @@ fn checked_run<'a>(query: &'a Query, broker: &'a Client) -> (Run<'a>, TypeChecks
     (run, TypeChecks::new(declared))
 }
 
-/// Runs a query until it has ended, or SIGINT or SIGTERM comes: then all that was started here ends.
+/// Runs a script until it ends or until SIGINT or SIGTERM, and then stops everything that it started locally.
 ///
 /// # Errors
 /// See [`SqlError`].
@@ -69,7 +70,7 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
         }
     };
     if let (Some(session), Engine::Cluster(_)) = (&started.session, &query.engine) {
-        // Queries on a cluster end with their session, jobs that write go on.
+        // On a cluster, queries end with their session, and `INSERT` jobs continue.
         let _ = session.close().await;
     }
     if let Some(local) = started.local.as_ref().filter(|_| outcome.is_ok()) {
@@ -107,7 +108,7 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
 /// Writes the declarations of the tables that a query names, without running anything.
 ///
 /// # Errors
-/// A stream is missing, or the broker does not answer.
+/// A stream is missing, or the broker is unreachable.
 pub async fn declare(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<(), SqlError> {
     let found = statements(&query.text);
     let (mut run, checks) = checked_run(query, broker);
@@ -130,7 +131,7 @@ pub async fn declare(query: &Query, broker: &Client, out: &mut dyn Write) -> Res
     Ok(())
 }
 
-/// Stops a job of a cluster, and answers the savepoint from which it can go on.
+/// Stops a job on a cluster, and returns the savepoint from which it can resume.
 ///
 /// # Errors
 /// There is no such job, or no directory for savepoints.
@@ -268,7 +269,7 @@ async fn execute(
         } else if page.columns.len() > 1
             || page.columns.iter().any(|column| column.name != "result")
         {
-            // Of SHOW, DESCRIBE and EXPLAIN.
+            // The output of SHOW, DESCRIBE and EXPLAIN.
             let mut show = Show::new(query.form, &mut *out);
             show.take(&page.columns, page.rows, now_ms())?;
             show.draw(true)?;
@@ -284,7 +285,7 @@ async fn execute(
     Ok(())
 }
 
-/// Shows the rows of a query until there are no more, or as many as it wants: Flink itself would wait for the end of the streams.
+/// Shows a query's rows until they end or reach its limit. Flink itself would wait for the end of the streams.
 #[boxed(?Send)]
 async fn show(
     form: Form,
@@ -331,7 +332,7 @@ async fn show(
         page = operation.page(next).await?;
     }
     show.draw(true)?;
-    // It may still run.
+    // The query may still be running.
     Ok(operation.close().await?)
 }
 
@@ -347,7 +348,7 @@ fn is_query(statement: &str) -> bool {
     })
 }
 
-/// How many rows a query has at most, where none of them takes the place of another.
+/// A query's row limit, which applies if its rows are never updated.
 fn limit(statement: &str) -> Option<usize> {
     let tokens = tokens(statement);
     let [.., word, number] = tokens.as_slice() else {
@@ -366,7 +367,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_are_told_from_other_statements() {
+    fn queries_are_distinguished_from_other_statements() {
         for sql in [
             "SELECT 1",
             "(select 1)",
@@ -385,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_the_last_word() {
+    fn limit_is_recognized_only_at_end() {
         assert_eq!(limit("SELECT * FROM a LIMIT 5"), Some(5));
         for sql in [
             "SELECT * FROM (SELECT 1 LIMIT 5)",

@@ -1,14 +1,14 @@
-//! What a person is told while a query starts. It goes to the standard error: the output is for results.
+//! Prints status messages to standard error, because standard output is for results.
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
 use tokio::time::{interval, sleep};
 
-/// What is over sooner is not worth a word.
+/// Waits shorter than this show no progress line.
 const QUICK: Duration = Duration::from_millis(700);
 
-/// A line that stays. If the standard error is closed, it is lost.
+/// Prints a permanent line. It is lost if standard error is closed.
 pub(crate) fn say(line: &str) {
     let clear = if io::stderr().is_terminal() {
         "\r\x1b[K"
@@ -18,14 +18,14 @@ pub(crate) fn say(line: &str) {
     let _ = writeln!(io::stderr(), "{clear}{line}");
 }
 
-/// Takes away the line of a wait that was given up, with the `^C` that a terminal puts there.
+/// Erases the progress line of an interrupted wait, including the terminal's `^C`.
 pub(crate) fn clear() {
     if io::stderr().is_terminal() {
         let _ = write!(io::stderr(), "\r\x1b[K");
     }
 }
 
-/// Waits for something, and says for how long, in a line that goes away with it.
+/// Awaits a future, and shows the elapsed time in a temporary line.
 pub(crate) async fn saying<T>(what: &str, wait: impl Future<Output = T>) -> T {
     let mut wait = std::pin::pin!(wait);
     let since = Instant::now();

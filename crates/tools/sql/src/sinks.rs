@@ -1,4 +1,4 @@
-//! The streams and delivery streams that a query writes: found, or made, and declared with the query's own columns.
+//! Finds or creates the streams and delivery streams that a query writes to.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use tokio::time::sleep;
 use crate::names::Named;
 use crate::tokens::{Kind, Token, tokens, unquote};
 
-/// Between two questions whether a new stream is ready.
+/// How often a new stream is polled until it is ready.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
-/// What a name stands for that a query writes into.
+/// The destination of an `INSERT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sink {
     Stream,
     Delivery,
 }
 
-/// Finds what has this name, or makes a stream. None: there is nothing, and nothing is to be made.
+/// Finds the destination with this name, or creates a stream. Returns `None` if it is missing and must not be created.
 #[boxed(?Send)]
 pub(crate) async fn find(broker: &Client, name: &str, makes: bool) -> Result<Option<Sink>, Error> {
     let of_stream = json!({"StreamName": name});
@@ -41,7 +41,7 @@ pub(crate) async fn find(broker: &Client, name: &str, makes: bool) -> Result<Opt
         .await
     {
         Ok(_) => return Ok(Some(Sink::Delivery)),
-        // Some brokers have none at all.
+        // Some brokers do not support delivery streams.
         Err(_) if !makes => return Ok(None),
         Err(_) => {}
     }
@@ -60,7 +60,7 @@ pub(crate) async fn find(broker: &Client, name: &str, makes: bool) -> Result<Opt
     }
 }
 
-/// The query behind `INSERT INTO name`, as its bytes in the statement, and the columns that stand before it.
+/// The byte range of the query after `INSERT INTO name`, and the column list that precedes it.
 pub(crate) fn query(statement: &str, sink: &Named) -> (std::ops::Range<usize>, Vec<String>) {
     let all = tokens(statement);
     let mut behind = &all[all.partition_point(|token| token.at < sink.end)..];
@@ -100,7 +100,7 @@ mod tests {
     use crate::names::{Use, names};
 
     #[test]
-    fn the_query_is_what_stands_behind_the_name() {
+    fn query_follows_sink_name() {
         for (sql, expected) in [
             ("INSERT INTO a SELECT 1", "SELECT 1 []"),
             ("INSERT INTO a (SELECT 1)", "(SELECT 1) []"),

@@ -1,4 +1,4 @@
-//! The streams that a query reads: looked at once, and declared as tables.
+//! Samples the streams that a query reads, and declares them as tables.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,12 +19,12 @@ use crate::time::{Form, time_column};
 use crate::type_check::TypeCheck;
 use crate::watermark::{is_apart, parallelism, wait};
 
-/// Between two looks into a stream that is still empty.
+/// How often an empty stream is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
-/// Names for the time of a record, of which the first is taken that no column has.
+/// Candidate names for the time column. The first unused one is chosen.
 const TIME_NAMES: [&str; 3] = ["rowtime", "event_time", "levada_time"];
 
-/// The streams that were looked at.
+/// The sampled streams.
 #[derive(Default)]
 pub(crate) struct Sources {
     streams: Vec<Stream>,
@@ -33,7 +33,7 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    /// Looks into a stream, if nobody has. None: there is no such stream.
+    /// Samples a stream, unless it was already sampled. Returns false if it does not exist.
     #[boxed(?Send)]
     pub(crate) async fn find(&mut self, broker: &Client, name: &str) -> Result<bool, Error> {
         if self.streams.iter().any(|stream| stream.table == name) {
@@ -54,7 +54,7 @@ impl Sources {
         Ok(true)
     }
 
-    /// Waits until a stream has records, which say what its columns are.
+    /// Waits until a stream has records from which to infer its columns.
     #[boxed(?Send)]
     pub(crate) async fn fill(&mut self, broker: &Client, name: &str) -> Result<(), Error> {
         let Some(stream) = self.streams.iter_mut().find(|stream| stream.table == name) else {
@@ -76,7 +76,7 @@ impl Sources {
         saying("waiting for the first record", filled).await
     }
 
-    /// How many tasks are to read all of them.
+    /// The parallelism for reading all streams.
     pub(crate) fn parallelism(&self) -> usize {
         parallelism(&self.streams)
     }
@@ -158,7 +158,7 @@ fn tell(stream: &Stream, columns: &Columns, time_name: &str, time: Option<(&str,
     }
 }
 
-/// The stream whose name is nearest to one that is none.
+/// Suggests the stream whose name is closest to an unknown one.
 pub(crate) async fn nearest(broker: &Client, name: &str) -> Option<String> {
     let listed = broker
         .json(

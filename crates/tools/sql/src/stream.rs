@@ -1,4 +1,4 @@
-//! A look into a stream: its shards, and the first records of each, by which its table is declared.
+//! Samples a stream: its shards and their first records, from which its table is inferred.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,10 +13,10 @@ use crate::columns::Members;
 use crate::limits::{PAGES_MAX, SAMPLE_CALLS, SAMPLE_RECORDS, SAMPLE_SHARDS};
 use crate::time::Form;
 
-/// Halvings of the time in which the last record of a shard is looked for.
+/// Maximum steps of the binary search for a shard's last record.
 const HALVINGS: usize = 24;
 
-/// A record that was looked at.
+/// A sampled record.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     pub(crate) members: Members,
@@ -30,7 +30,7 @@ pub(crate) struct Record {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shard {
     pub(crate) id: String,
-    /// The middle of its hash keys, by which Flink gives it to one of its tasks.
+    /// The midpoint of the hash key range, by which Flink assigns the shard to a task.
     middle: u128,
     /// Its first records.
     pub(crate) records: Vec<Record>,
@@ -43,14 +43,14 @@ pub(crate) struct Stream {
     /// The name in the query, which differs for a delivery stream.
     pub(crate) table: String,
     pub(crate) shards: Vec<Shard>,
-    /// How many records were looked at.
+    /// The number of sampled records.
     pub(crate) looked_at: usize,
-    /// How many of them are no JSON objects.
+    /// How many of them are not JSON objects.
     pub(crate) foreign: usize,
 }
 
 impl Shard {
-    /// One for tests.
+    /// Creates a shard for tests.
     #[cfg(test)]
     pub(crate) fn new(middle: u128, records: Vec<Record>) -> Self {
         Self {
@@ -60,15 +60,15 @@ impl Shard {
         }
     }
 
-    /// Which of so many tasks Flink's `uniform` assigner gives it to. The assigner turns all of them by the same number, which depends on the
-    /// stream: who shares a task with whom is the same.
+    /// The task to which Flink's `uniform` assigner gives the shard. The real assigner adds a per-stream offset, which
+    /// does not change which shards share a task.
     pub(crate) const fn task(&self, parallelism: usize) -> usize {
         (((self.middle >> 64) * parallelism as u128) >> 64) as usize
     }
 }
 
 impl Stream {
-    /// Looks into a stream.
+    /// Lists a stream's shards and samples them.
     pub(crate) async fn look(broker: &Client, name: &str) -> Result<Self, Error> {
         let mut stream = Self {
             name: name.to_owned(),
@@ -113,7 +113,7 @@ impl Stream {
         Ok(())
     }
 
-    /// The records that were looked at.
+    /// The sampled records.
     pub(crate) fn records(&self) -> impl Iterator<Item = &Record> + Clone {
         self.shards.iter().flat_map(|shard| &shard.records)
     }
@@ -148,7 +148,7 @@ impl Stream {
                     break;
                 }
             }
-            // All that arrived in the last of these milliseconds, or the most of it.
+            // Read all or most of the records of the last millisecond found.
             let records = read(broker, &self.name, &shard.id, from(has_some), 10_000).await?;
             last = last.max(records.iter().flatten().filter_map(moment).max());
         }
@@ -171,7 +171,7 @@ pub(crate) fn now_ms() -> i64 {
     })
 }
 
-/// Reads records of a shard: none for one that is no JSON object.
+/// Reads records of a shard, with `None` for each that is not a JSON object.
 async fn read(
     broker: &Client,
     stream: &str,
@@ -205,7 +205,7 @@ async fn read(
     Ok(found)
 }
 
-/// What one record of a shard holds: as many as its producer has packed into it.
+/// Deaggregates a Kinesis record.
 pub(crate) fn unpacked(record: &Value) -> impl Iterator<Item = Option<Record>> + use<> {
     let arrived_ms = record["ApproximateArrivalTimestamp"].as_f64();
     let arrived_ms = (arrived_ms.unwrap_or_default() * 1_000.0) as i64;
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_go_to_the_tasks_that_flink_gives_them_to() {
+    fn shard_assignment_matches_flink() {
         let quarter = u128::MAX / 4 + 1;
         let shard = |n: u128| Shard {
             middle: n * quarter + quarter / 2,

@@ -1,4 +1,4 @@
-//! When a record happened: which of its columns says it, and how SQL reads that.
+//! Detects a record's event time column, and generates the SQL that reads it.
 
 use levada_types::calendar::rfc3339_ms;
 use serde_json::Value;
@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::columns::Members;
 use crate::tokens::quote;
 
-/// Names that say when something happened, as programs have them. Case, `-` and `_` make no difference.
+/// Common names of event time columns. Case, `-` and `_` are ignored.
 const NAMES: [&str; 12] = [
     "eventtime",
     "rowtime",
@@ -21,15 +21,15 @@ const NAMES: [&str; 12] = [
     "happenedat",
     "date",
 ];
-/// What such names end with.
+/// Common suffixes of such names.
 const ENDINGS: [&str; 7] = ["_at", "_time", "_ts", "time", "timestamp", "At", "Ts"];
-/// 2000 and 2100, in seconds: what is outside is no time of an event.
+/// The years 2000 to 2100 in seconds. Values outside this range are not event times.
 const PLAUSIBLE_SECS: std::ops::Range<i64> = 946_684_800..4_102_444_800;
 
-/// How a column says the time.
+/// The format of a time column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// Since 1970, so many in a second.
+    /// Time since 1970, with this many units per second.
     Number(i64),
     /// ISO 8601, in UTC.
     Text,
@@ -61,7 +61,8 @@ impl Form {
         }
     }
 
-    /// The time in SQL, as a TIMESTAMP_LTZ(3). A record without one is of 1970: Flink ends a query for a time that is missing.
+    /// The SQL expression of the time, as a TIMESTAMP_LTZ(3). A missing time becomes 1970, because Flink fails a query
+    /// on a null time.
     pub(crate) fn sql(self, column: &str) -> String {
         let column = quote(column);
         let time = match self {
@@ -79,7 +80,7 @@ impl Form {
     }
 }
 
-/// How far a name is from saying when something happened.
+/// Ranks a name as an event time column; lower is better.
 fn rank(name: &str) -> Option<usize> {
     let plain: String = name.chars().filter(|c| c.is_alphanumeric()).collect();
     let plain = plain.to_ascii_lowercase();
@@ -91,7 +92,7 @@ fn rank(name: &str) -> Option<usize> {
     })
 }
 
-/// The column that says when each of these records happened. A number needs a name that says so, a text speaks for itself.
+/// Finds the event time column of these records. A numeric column needs a suitable name; an ISO 8601 string does not.
 pub(crate) fn time_column<'a>(
     mut records: impl Iterator<Item = &'a Members> + Clone,
 ) -> Option<(&'a str, Form)> {
@@ -112,7 +113,8 @@ pub(crate) fn time_column<'a>(
     Some((name, form))
 }
 
-/// Milliseconds since 1970 of `2026-12-24T18:00:00.5Z`. Without a zone it is UTC; another zone than that is none here.
+/// Parses `2026-12-24T18:00:00.5Z` into milliseconds since 1970. A missing zone means UTC, and other zones are
+/// rejected.
 pub(crate) fn iso_ms(text: &str) -> Option<i64> {
     let local = text
         .strip_suffix('Z')
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_and_the_value_say_which_column_it_is() {
+    fn time_column_is_detected_by_name_and_value() {
         let found =
             |record: Value| column(&[record]).map(|(name, form)| format!("{name} {form:?}"));
         for (record, expected) in [

@@ -1,13 +1,13 @@
-//! The tokens of a SQL text, with where they are: as much as is needed to find the names of tables in it.
+//! A minimal SQL tokenizer with byte offsets, sufficient to find table names.
 
-/// What a token is.
+/// The kind of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A keyword or a name.
     Word,
     /// A name in backticks.
     Quoted,
-    /// A text or a number, neither of which names anything.
+    /// A string or a number.
     Literal,
     /// One character of another kind.
     Symbol,
@@ -44,13 +44,13 @@ impl Token<'_> {
         )
     }
 
-    /// The byte behind it.
+    /// The offset after the token.
     pub(crate) const fn end(&self) -> usize {
         self.at + self.text.len()
     }
 }
 
-/// Takes a text apart. What is neither space nor comment is in one of the tokens.
+/// Splits a text into tokens, skipping whitespace and comments.
 pub(crate) fn tokens(sql: &str) -> Vec<Token<'_>> {
     let mut found = Vec::new();
     let mut at = 0;
@@ -80,7 +80,7 @@ pub(crate) fn tokens(sql: &str) -> Vec<Token<'_>> {
     found
 }
 
-/// The length of a text in quotes. A quote that stands in it twice does not end it.
+/// The length of a quoted text. A doubled quote does not end it.
 fn quoted(text: &str, quote: char) -> usize {
     let mut at = 1;
     while let Some(end) = text[at..].find(quote) {
@@ -93,17 +93,17 @@ fn quoted(text: &str, quote: char) -> usize {
     text.len()
 }
 
-/// A name as SQL takes it, whatever is in it.
+/// Quotes an identifier.
 pub(crate) fn quote(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// A text as SQL takes it.
+/// Quotes a string literal.
 pub(crate) fn text(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-/// The name that is quoted.
+/// Unquotes an identifier.
 pub(crate) fn unquote(name: &str) -> String {
     let inner = name.strip_prefix('`').unwrap_or(name);
     inner.strip_suffix('`').unwrap_or(inner).replace("``", "`")
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gaps_are_left_out() {
+    fn whitespace_and_comments_are_skipped() {
         let sql = "SELECT a.b, 'it''s; --' /* x */ FROM `a``b` -- end\n WHERE é > 1.5";
         let texts: Vec<&str> = tokens(sql).iter().map(|token| token.text).collect();
         let expected = "SELECT|a|.|b|,|'it''s; --'|FROM|`a``b`|WHERE|é|>|1|.|5";
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_closed_ends_with_the_text() {
+    fn unclosed_token_ends_with_input() {
         for open in ["'a", "`a", "/* a", "'", "`", "'a''"] {
             assert!(tokens(open).len() <= 1, "{open}");
         }

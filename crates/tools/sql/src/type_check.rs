@@ -92,7 +92,7 @@ impl TypeChecks {
         &mut self.checks
     }
 
-    /// Checks records as they arrive. A failed read is retried in the next round.
+    /// Checks records as they arrive. A failed read is retried in the next pass.
     pub(crate) async fn run(&mut self, broker: &Client) -> Infallible {
         loop {
             for check in self.all() {

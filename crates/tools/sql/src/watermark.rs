@@ -1,9 +1,9 @@
-//! How many tasks read the streams, and for how long a window waits for what is late.
+//! Chooses the source parallelism and the watermark delay.
 //!
-//! Flink's connector for SQL has one watermark for each task that reads, and none for each shard. Reading what has gathered in a stream, a
-//! task is ahead in one shard and behind in another, and what is behind would count as late and be dropped. With a task for each shard
-//! that has records nothing is late that was not late in its own shard. Where that can't be had, windows wait for as long as
-//! the stream lasts so far.
+//! Flink's SQL connector has one watermark per source task, not per shard. While it reads a backlog, a task can be
+//! ahead in one shard and behind in another, whose records would be dropped as late. With one task per non-empty shard,
+//! a record is late only if it is late within its shard. Where that is impossible, the delay is the stream's whole time
+//! span.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::limits::PARALLELISM_MAX;
 use crate::stream::Stream;
 use crate::time::Form;
 
-/// The least that windows wait for records whose producers say the time: clocks differ.
+/// The minimum delay for producer timestamps, which allows for clock skew.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// The number of tasks with which the fewest shards share one, and the fewest tasks wait for shards without records.
+/// The parallelism that minimizes shared tasks, and tasks that wait on empty shards.
 pub(crate) fn parallelism(streams: &[Stream]) -> usize {
     let cost = |parallelism: &usize| {
         let (mut shared, mut empty) = (0, 0);
@@ -47,9 +47,9 @@ pub(crate) fn is_apart(stream: &Stream, parallelism: usize) -> bool {
         .all(|task| !std::mem::replace(&mut taken[task], true))
 }
 
-/// For how long windows wait for what a shard has in the wrong order: twice what was seen of that.
+/// The watermark delay: twice the largest disorder observed within a shard.
 pub(crate) fn wait(stream: &Stream, time: Option<(&str, Form)>) -> Duration {
-    // Records arrive in their order.
+    // Arrival times are always in order.
     let Some((name, form)) = time else {
         return Duration::ZERO;
     };
@@ -65,7 +65,7 @@ pub(crate) fn wait(stream: &Stream, time: Option<(&str, Form)>) -> Duration {
         }
     }
     let seen = Duration::from_millis(u64::try_from(worst).unwrap_or_default());
-    // In whole seconds, as people read them.
+    // Round up to whole seconds for readability.
     Duration::from_secs((seen * 2).as_secs_f64().ceil() as u64).max(WAIT_MIN)
 }
 
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_with_records_are_read_apart() {
+    fn non_empty_shards_get_separate_tasks() {
         let one: &[i64] = &[1];
         for (shards, expected) in [
             (vec![one], 1),
@@ -113,13 +113,13 @@ mod tests {
             assert!(is_apart(&stream, chosen));
         }
         assert!(!is_apart(&stream(&[one; 4]), 2));
-        // More than one machine should have tasks for.
+        // More shards than one machine should run tasks for.
         let many = stream(&[one; 100]);
         assert!(!is_apart(&many, parallelism(std::slice::from_ref(&many))));
     }
 
     #[test]
-    fn windows_wait_for_what_comes_in_the_wrong_order() {
+    fn watermark_delay_covers_out_of_order_records() {
         let stream = stream(&[&[10_000, 7_500, 11_000], &[1_000, 2_000]]);
         assert_eq!(
             wait(&stream, Some(("at", Form::Number(1_000)))),

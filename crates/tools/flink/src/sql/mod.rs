@@ -27,14 +27,14 @@ pub struct SqlGateway {
     http: Http,
 }
 
-/// A session at a gateway: its settings, tables and views. The gateway forgets it after ten minutes in which nobody asks.
+/// A gateway session, with its settings, tables and views. It expires after ten idle minutes.
 #[derive(Clone, Debug)]
 pub struct Session {
     http: Http,
     handle: String,
 }
 
-/// A statement that was given to a gateway.
+/// A submitted statement.
 #[derive(Clone, Debug)]
 pub struct Operation {
     http: Http,
@@ -42,39 +42,39 @@ pub struct Operation {
     handle: String,
 }
 
-/// How far a statement is.
+/// The state of a submitted statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum OperationState {
-    /// It was taken.
+    /// The statement was accepted.
     Initialized,
-    /// It waits for its turn.
+    /// The statement is queued.
     Pending,
-    /// It is being run.
+    /// The statement is running.
     Running,
-    /// It has results: those of a query may go on without end.
+    /// Results are available. Those of a query may be unbounded.
     Finished,
-    /// Somebody has cancelled it.
+    /// The statement was cancelled.
     Canceled,
-    /// Somebody has closed it.
+    /// The statement was closed.
     Closed,
-    /// It failed. Its results say why.
+    /// The statement failed. Fetching its results returns the error.
     Error,
-    /// It took longer than it was given.
+    /// The statement timed out.
     Timeout,
 }
 
 impl SqlGateway {
-    /// The one at an address. Nothing is asked yet.
+    /// Creates a client without connecting.
     ///
     /// # Errors
-    /// This process can speak to nobody.
+    /// The HTTP client cannot be created.
     pub fn new(address: Address) -> Result<Self, FlinkError> {
         let http = Http::new(address, "Flink SQL Gateway")?;
         Ok(Self { http })
     }
 
-    /// Where it is.
+    /// The gateway's address.
     pub fn address(&self) -> &Address {
         &self.http.address
     }
@@ -82,7 +82,7 @@ impl SqlGateway {
     /// The gateway's version of Flink, such as 1.20.3.
     ///
     /// # Errors
-    /// It does not answer, or is no gateway.
+    /// The server is unreachable, or is not a gateway.
     #[boxed]
     pub async fn version(&self) -> Result<String, FlinkError> {
         let answer = self.http.get::<Value>(&[VERSION, "info"]).await;
@@ -98,7 +98,7 @@ impl SqlGateway {
     /// Opens a session. `properties` are Flink's settings for what runs in it.
     ///
     /// # Errors
-    /// The gateway does not answer.
+    /// The gateway is unreachable.
     #[boxed]
     pub async fn open(&self, properties: &BTreeMap<String, String>) -> Result<Session, FlinkError> {
         #[derive(Deserialize)]
@@ -116,10 +116,10 @@ impl SqlGateway {
 }
 
 impl Session {
-    /// Gives a statement to the gateway, without the semicolon at its end.
+    /// Submits a statement, which must not end in a semicolon.
     ///
     /// # Errors
-    /// The gateway does not answer, or has forgotten the session.
+    /// The gateway is unreachable, or the session has expired.
     #[boxed]
     pub async fn submit(&self, statement: &str) -> Result<Operation, FlinkError> {
         #[derive(Deserialize)]
@@ -139,11 +139,11 @@ impl Session {
         })
     }
 
-    /// Runs a statement, and answers the first page of its results when there is one. That of an `INSERT` has the job's id: the job
-    /// goes on. Who must not wait without end puts a time on it.
+    /// Runs a statement and returns the first page of its results. For an `INSERT`, the page has the ID of the job,
+    /// which continues to run. The caller must apply its own timeout.
     ///
     /// # Errors
-    /// The statement is wrong, or the gateway does not answer.
+    /// The statement is wrong, or the gateway is unreachable.
     #[boxed]
     pub async fn run(&self, statement: &str) -> Result<Page, FlinkError> {
         let operation = self.submit(statement).await?;
@@ -151,20 +151,20 @@ impl Session {
         operation.page(0).await
     }
 
-    /// Keeps the gateway from forgetting the session.
+    /// Sends a heartbeat, so that the session does not expire.
     ///
     /// # Errors
-    /// It has, or does not answer.
+    /// The gateway is unreachable, or the session has expired.
     #[boxed]
     pub async fn touch(&self) -> Result<(), FlinkError> {
         let path = [VERSION, "sessions", &self.handle, "heartbeat"];
         self.http.post::<Value>(&path, json!({})).await.map(drop)
     }
 
-    /// Closes the session. Queries end with it; jobs that write into a table go on.
+    /// Closes the session and its queries. Jobs that write to a table continue.
     ///
     /// # Errors
-    /// The gateway does not answer.
+    /// The gateway is unreachable.
     #[boxed]
     pub async fn close(&self) -> Result<(), FlinkError> {
         let path = [VERSION, "sessions", &self.handle];
@@ -189,10 +189,10 @@ impl Operation {
         [&operation[..], last].concat()
     }
 
-    /// How far it is.
+    /// Fetches the statement's state.
     ///
     /// # Errors
-    /// The gateway does not answer, or has forgotten it.
+    /// The gateway is unreachable, or no longer knows the operation.
     #[boxed]
     pub async fn state(&self) -> Result<OperationState, FlinkError> {
         #[derive(Deserialize)]
@@ -203,7 +203,7 @@ impl Operation {
         Ok(status.status)
     }
 
-    /// Waits until there are results, or there is a reason why there are none.
+    /// Waits until the statement has results or has failed.
     ///
     /// # Errors
     /// As [`Operation::state`].
@@ -220,10 +220,10 @@ impl Operation {
         }
     }
 
-    /// A page of the results, from number 0. The same one can be read again until the next one was.
+    /// Fetches a page of results, numbered from 0. A page can be re-read until the next one is fetched.
     ///
     /// # Errors
-    /// The statement failed, or the gateway does not answer.
+    /// The statement failed, or the gateway is unreachable.
     #[boxed]
     pub async fn page(&self, number: u64) -> Result<Page, FlinkError> {
         let number = number.to_string();
@@ -239,10 +239,10 @@ impl Operation {
         Ok(results::page(answer))
     }
 
-    /// Ends it, and the job of a query with it.
+    /// Closes the operation, which also ends a query's job.
     ///
     /// # Errors
-    /// The gateway does not answer.
+    /// The gateway is unreachable.
     #[boxed]
     pub async fn close(&self) -> Result<(), FlinkError> {
         let url = self.http.address.join(&self.path(&["close"]), &[]);

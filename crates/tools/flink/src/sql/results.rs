@@ -12,11 +12,11 @@ pub struct Page {
     pub columns: Vec<Column>,
     /// The rows.
     pub rows: Vec<Row>,
-    /// The number of the next page. None behind the last one. It is that of this page while there is nothing to read yet.
+    /// The number of the next page, or `None` after the last. Equals this page's number while no results are ready.
     pub next: Option<u64>,
     /// The job that the statement has started.
     pub job: Option<JobId>,
-    /// Whether the statement is a query, whose rows say what changes.
+    /// Whether the statement is a query, whose rows form a changelog.
     pub is_query: bool,
 }
 
@@ -33,24 +33,24 @@ pub struct Column {
 /// A row of results.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Row {
-    /// What it does to the rows before it.
+    /// The kind of change.
     #[serde(rename = "kind")]
     pub change: Change,
     /// A value for each column.
     pub fields: Vec<Value>,
 }
 
-/// What a row does to those before it.
+/// The kind of a changelog row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Change {
-    /// It is a new one.
+    /// A new row.
     Insert,
-    /// It was there until now, and the next row takes its place.
+    /// The old value of an updated row; the next row replaces it.
     UpdateBefore,
-    /// It takes the place of one before.
+    /// The new value of an updated row.
     UpdateAfter,
-    /// It is there no more.
+    /// A deleted row.
     Delete,
 }
 

@@ -1,8 +1,8 @@
-//! A text of several statements, taken apart. Flink's gateway takes one at a time.
+//! Splits a script into statements, because Flink's gateway accepts one at a time.
 
 use crate::problem::Problem;
 
-/// A statement of a script, with where it begins: so that what is wrong in it can be found in the script.
+/// A statement and its position in the script, for locating errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Statement<'a> {
     /// The statement, without the semicolon and without comments before it.
@@ -14,7 +14,7 @@ pub struct Statement<'a> {
 }
 
 impl Statement<'_> {
-    /// What Flink says of this statement, with the place in the script.
+    /// Translates the position of an error in this statement to its position in the script.
     pub fn locate(&self, problem: Problem) -> Problem {
         let position = problem.position.map(|(line, column)| match line {
             1 => (self.line, column + self.column - 1),
@@ -27,8 +27,8 @@ impl Statement<'_> {
     }
 }
 
-/// The statements of a script. They end with a semicolon, which the last one may lack. Semicolons in texts, names and comments end
-/// nothing, and neither do those inside of `STATEMENT SET BEGIN ... END`.
+/// Splits a script at semicolons; the last one is optional. Semicolons in strings, quoted names, comments and
+/// `STATEMENT SET BEGIN ... END` do not split.
 pub fn statements(script: &str) -> Vec<Statement<'_>> {
     let mut found = Vec::new();
     let mut rest = Scanner::new(script);
@@ -41,13 +41,13 @@ pub fn statements(script: &str) -> Vec<Statement<'_>> {
 struct Scanner<'a> {
     script: &'a str,
     at: usize,
-    /// Where lines and columns were counted up to.
+    /// The offset up to which lines and columns have been counted.
     counted: usize,
     line: u32,
     column: u32,
 }
 
-/// What a script consists of.
+/// A token of a script.
 enum Token<'a> {
     Gap,
     End,
@@ -70,7 +70,7 @@ impl<'a> Scanner<'a> {
         let mut begin = None;
         let mut last = self.at;
         let mut words = [""; 3];
-        // How many `END`s are missing: of a statement set, and of each `CASE` in it.
+        // The number of unclosed blocks: a statement set, and each `CASE` in it.
         let mut open = 0_u32;
         while self.at < self.script.len() {
             let before = self.at;
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn semicolons_end_statements_and_nothing_else() {
+    fn only_top_level_semicolons_split_statements() {
         let script =
             "-- a; b\nSET 'a' = ';''x';\n\n  /* ; */ SELECT `;` -- it's\n FROM t ; ;\n-- end";
         assert_eq!(
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_found_in_the_script() {
+    fn error_position_is_translated_to_script() {
         let script = "SET 'a' = 'b';\n\n  SELECT x\n FROM t";
         let query = statements(script)[1];
         let at = |line, column| Problem {

@@ -1,4 +1,4 @@
-//! Figures over time, drawn in a terminal by the dots of Braille: two by four in each character.
+//! Draws time series in a terminal with Braille characters, which have two by four dots each.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,26 +12,26 @@ use crate::time::Form;
 
 /// Lines of a chart; higher ones are harder to read.
 const HEIGHT_MAX: usize = 20;
-/// Colours of the series, as a terminal counts them.
+/// The ANSI color codes of the series.
 const COLOURS: [u8; SERIES_MAX] = [36, 33, 35, 32, 31, 34, 37, 90];
 /// The bits of a character's dots, by column and line.
 const DOTS: [[u8; 4]; 2] = [[0x01, 0x02, 0x04, 0x40], [0x08, 0x10, 0x20, 0x80]];
 
-/// The figures so far: by series, and by milliseconds since 1970.
+/// The points so far, by series and by milliseconds since 1970.
 #[derive(Debug, Default)]
 pub(super) struct Chart {
     series: BTreeMap<String, BTreeMap<i64, f64>>,
-    /// Lines that the next picture takes the place of.
+    /// The number of lines that the next frame overwrites.
     drawn: usize,
 }
 
-/// What the columns are for.
+/// The roles of the columns.
 struct Axes {
-    /// The first that has a time; without one, figures are of when they came.
+    /// The first time column. Without one, the arrival time is used.
     time: Option<usize>,
-    /// The last that is a number.
+    /// The last numeric column.
     figure: Option<usize>,
-    /// The texts, which tell series apart.
+    /// The string columns, which identify a series.
     names: Vec<usize>,
 }
 
@@ -93,7 +93,7 @@ impl Chart {
         }
     }
 
-    /// What is to be written to show the figures as they are now.
+    /// Renders the current chart.
     pub(super) fn draw(&mut self, size: Size) -> String {
         let mut out = String::new();
         if self.drawn > 0 {
@@ -186,7 +186,7 @@ impl Chart {
     }
 }
 
-/// A figure in few characters.
+/// Formats a value compactly.
 fn figure(value: f64) -> String {
     let size = value.abs();
     let (value, unit) = match size {
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_rises_with_its_figures() {
+    fn line_rises_with_values() {
         let columns = columns(&[("window_end", "TIMESTAMP(3)"), ("n", "BIGINT")]);
         let mut chart = Chart::default();
         let at = |second: i64| {
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_name_series_and_what_cannot_be_drawn_is_told() {
+    fn strings_name_series_and_unplottable_results_are_reported() {
         let mut chart = Chart::default();
         chart.take(
             &columns(&[("k", "VARCHAR")]),

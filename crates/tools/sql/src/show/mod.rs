@@ -1,4 +1,4 @@
-//! The results of a query as they come: a table that moves, a chart, or lines of JSON for another program.
+//! Displays a query's results as they arrive: as a live table, a chart, or JSON lines.
 
 mod chart;
 mod rows;
@@ -13,17 +13,17 @@ use serde_json::Value;
 use self::chart::Chart;
 use self::table::Table;
 
-/// Between two pictures: faster than that nobody reads.
+/// The minimum time between two frames.
 const DRAW_EVERY: Duration = Duration::from_millis(100);
 
 /// How results are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// An object a line, for each row that is new or has changed.
+    /// One JSON object per line, for each new or changed row.
     Json,
     /// Rows in columns.
     Table,
-    /// Figures over time.
+    /// A time series chart.
     Chart,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    /// That of the terminal which the output goes to.
+    /// The size of the output terminal.
     fn now() -> Self {
         let size = rustix::termios::tcgetwinsize(io::stdout());
         let known = size.ok().filter(|size| size.ws_col > 0 && size.ws_row > 0);
@@ -63,7 +63,7 @@ pub(crate) struct Show<W> {
     out: W,
     columns: Vec<Column>,
     picture: Picture,
-    /// Whether something has come since the last picture.
+    /// Whether rows have arrived since the last frame.
     is_new: bool,
     drawn: Option<Instant>,
 }
@@ -84,7 +84,7 @@ impl<W: Write> Show<W> {
         }
     }
 
-    /// Takes what has come.
+    /// Adds newly received rows.
     pub(crate) fn take(
         &mut self,
         columns: &[Column],
@@ -118,7 +118,7 @@ impl<W: Write> Show<W> {
         }
     }
 
-    /// Draws what is there, if something is new and the last picture was there for long enough, or this is the last one.
+    /// Draws a frame if there are new rows and the draw interval has passed, or if this is the last frame.
     pub(crate) fn draw(&mut self, is_last: bool) -> io::Result<()> {
         let is_fresh = self.drawn.is_some_and(|drawn| drawn.elapsed() < DRAW_EVERY);
         if !self.is_new || (is_fresh && !is_last) {
@@ -135,7 +135,7 @@ impl<W: Write> Show<W> {
     }
 }
 
-/// A row as an object. What a row was before it changed is left out; one that is gone says so.
+/// Formats a row as a JSON object. The old value of an update is skipped, and a deleted row is marked.
 fn json_line(columns: &[Column], row: &Row) -> Option<String> {
     if row.change == Change::UpdateBefore {
         return None;
@@ -150,7 +150,7 @@ fn json_line(columns: &[Column], row: &Row) -> Option<String> {
     Some(format!("{{{}}}", members.join(",")))
 }
 
-/// A value for people, in one line, and safe for a terminal: no character of it moves the cursor.
+/// Formats a value on one line, without characters that could control the terminal.
 fn words(value: &Value) -> String {
     let text = match value {
         Value::Null => String::new(),
@@ -212,7 +212,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_strangers_text_does_not_move_the_cursor() {
+    fn control_characters_are_not_printed() {
         assert_eq!(words(&json!("a\u{1b}[2J\né")), "a\\u{1b}[2J\\né");
     }
 }

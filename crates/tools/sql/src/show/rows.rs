@@ -1,4 +1,4 @@
-//! What a query's result is by now: its rows, as the changes have left them.
+//! Materializes a query's changelog into its current rows.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -7,15 +7,15 @@ use serde_json::Value;
 
 use crate::limits::ROWS_MAX;
 
-/// Rows, each at its place for as long as it is there.
+/// The current rows, each at a stable position.
 #[derive(Debug, Default)]
 pub(super) struct Rows {
     rows: VecDeque<Option<Vec<Value>>>,
-    /// Where rows are, by their values, counted from the first row ever.
+    /// The positions of rows by their values, counted from the first row ever received.
     places: HashMap<String, Vec<u64>>,
-    /// Rows that were dropped at the beginning.
+    /// The number of rows evicted from the front.
     dropped: u64,
-    /// Where the row was that is about to be told anew.
+    /// The position of the row that the next update replaces.
     open: Option<u64>,
 }
 
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_changes_stays_at_its_place() {
+    fn updated_row_retains_its_position() {
         let mut rows = Rows::default();
         for (change, fields) in [
             (Change::Insert, json!(["a", 1])),
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_rows_make_room() {
+    fn oldest_rows_are_evicted_when_full() {
         let mut rows = Rows::default();
         for n in 0..ROWS_MAX + 3 {
             rows.apply(row(Change::Insert, json!([n])));

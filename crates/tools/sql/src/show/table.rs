@@ -1,4 +1,4 @@
-//! Rows in columns. New rows are lines that stay; once one changes, the table is drawn anew in its place.
+//! Displays rows as a table. New rows are appended; once a row is updated, the table is redrawn in place.
 
 use std::fmt::Write as _;
 
@@ -22,7 +22,7 @@ pub(super) struct Table {
     /// Whether rows change.
     moves: bool,
     widths: Vec<usize>,
-    /// Lines that the next picture takes the place of.
+    /// The number of lines that the next frame overwrites.
     drawn: usize,
 }
 
@@ -38,7 +38,7 @@ impl Table {
         }
     }
 
-    /// What is to be written to show the rows as they are now.
+    /// Renders the current rows.
     pub(super) fn draw(&mut self, columns: &[Column], size: Size) -> String {
         let mut out = String::new();
         let waiting = std::mem::take(&mut self.waiting);
@@ -60,7 +60,7 @@ impl Table {
         self.widen(columns, shown.iter());
         let widths = self.fitting(size);
         if self.drawn > 0 {
-            // Up to the table's first line, and all below it away.
+            // Move the cursor to the table's first line, and erase everything below.
             let _ = write!(out, "\x1b[{}A\x1b[J", self.drawn);
         }
         head(&mut out, columns, &widths);
@@ -91,7 +91,7 @@ impl Table {
         }
     }
 
-    /// The widths with which a line fits into the terminal: the widest columns give way first.
+    /// The column widths that fit the terminal. The widest columns shrink first.
     fn fitting(&self, size: Size) -> Vec<usize> {
         let mut widths = self.widths.clone();
         let gaps = GAP.len() * widths.len().saturating_sub(1);
@@ -158,7 +158,7 @@ mod tests {
     };
 
     #[test]
-    fn new_rows_are_lines_that_stay() {
+    fn new_rows_are_appended() {
         let columns = columns(&[("truck", "VARCHAR"), ("n", "BIGINT")]);
         let mut table = Table::default();
         table.take(&columns, vec![row(Change::Insert, json!(["a", 10]))]);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_change_are_drawn_in_their_place() {
+    fn updated_rows_are_redrawn_in_place() {
         let columns = columns(&[("k", "VARCHAR"), ("n", "BIGINT")]);
         let mut table = Table::default();
         let changes = [

@@ -91,7 +91,7 @@ impl Nodes {
         }
     }
 
-    /// A client of the endpoint that takes a stream's media.
+    /// Returns a client of the stream's data endpoint.
     pub(crate) async fn data_client(&self, stream: &str) -> Result<Client, Error> {
         let input = json!({ "StreamName": stream, "APIName": "PUT_MEDIA" });
         let output: GetDataEndpointOutput = self.call("/getDataEndpoint", input).await?.json()?;

@@ -1,4 +1,4 @@
-//! One PutMedia: fragments go out, and what becomes of them comes back while they do.
+//! One PutMedia request, which streams fragments out and acknowledgements back concurrently.
 
 use bytes::{Bytes, BytesMut};
 use futures::stream;
@@ -11,36 +11,36 @@ use crate::api::{Nodes, SERVICE};
 use crate::limits::ANSWER_BYTES_MAX;
 use crate::source::Fragment;
 
-/// What a node says of a fragment.
+/// A node's acknowledgement of a fragment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Word {
-    /// All of it is there, in memory.
+    /// The node has the whole fragment in memory.
     Received(u64),
-    /// It is on the disks of a majority.
+    /// A majority has the fragment on disk.
     Persisted(u64),
-    /// It is refused, or what has come of it is lost.
+    /// The fragment was rejected, or its received data was lost.
     Refused {
         timecode_ms: Option<u64>,
         why: String,
     },
-    /// Nothing that matters here.
+    /// Any other event, which is ignored.
     Other,
 }
 
-/// A request that is under way: fragments go into `body`, and `answer` says what became of them.
+/// A request in flight. Fragments are sent to `body`, and `acks` yields their acknowledgements.
 pub(crate) struct Connection {
     pub(crate) body: mpsc::Sender<Bytes>,
     pub(crate) answer: Answer,
 }
 
-/// What comes back, by lines.
+/// The response body, with one acknowledgement per line.
 pub(crate) struct Answer {
     response: StreamingResponse,
     line: BytesMut,
 }
 
 impl Connection {
-    /// Begins one with the header of a stream that was begun at a time, in milliseconds since 1970, and its first fragment.
+    /// Starts a request with the stream's header and first fragment. The start time is in milliseconds since 1970.
     pub(crate) async fn open(
         nodes: &Nodes,
         stream: &str,
@@ -55,7 +55,7 @@ impl Connection {
             .header("x-amzn-fragment-timecode-type", "RELATIVE")?
             .header("x-amzn-producer-start-timestamp", &began_at)?;
         let (body, parts) = mpsc::channel(2);
-        // There is room for both: a node may answer when it has seen something only.
+        // The channel has capacity for both. A node may not respond until it has received data.
         let _ = (
             body.try_send(first.header.clone()),
             body.try_send(first.data.clone()),
@@ -74,7 +74,7 @@ impl Connection {
 }
 
 impl Answer {
-    /// Waits for what a node says next. Can be given up at any time.
+    /// Waits for the next acknowledgement. Cancel safe.
     pub(crate) async fn word(&mut self) -> Result<Word, String> {
         loop {
             if let Some(end) = self.line.iter().position(|byte| *byte == b'\n') {
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn acknowledgements_are_understood() {
+    fn acknowledgements_are_parsed() {
         for (line, expected) in [
             (
                 r#"{"EventType":"BUFFERING","FragmentTimecode":0,"FragmentNumber":"1"}"#,

@@ -1,11 +1,11 @@
-//! Brings what a camera or a file shows into a video stream, by way of ffmpeg. Nothing is encoded anew that a browser can play.
+//! Sends video from a camera or a file to a video stream, using ffmpeg. Media that browsers can play is not re-encoded.
 //!
-//! It is a client of AWS's API and knows nothing of how a broker works. A fragment stays in memory until a majority of the nodes has
-//! it: when a node dies, another one is given what was not there yet. So a fragment may come twice, with the same time.
+//! This crate is only a client of AWS's API. A fragment stays in memory until a majority of the nodes has it, and is
+//! resent to another node after a failure. A fragment may therefore arrive twice with the same timestamp.
 //!
-//! - `source` has ffmpeg read the camera, and cuts what it gives into fragments.
-//! - `api` finds the video stream, or makes it; `connection` is one PutMedia.
-//! - `put` connects the two, for as long as it takes. `limits` has every bound.
+//! - `source` runs ffmpeg and splits its output into fragments.
+//! - `api` finds or creates the video stream; `connection` is one PutMedia request.
+//! - `put` connects the two and retries. `limits` has all limits.
 
 mod api;
 mod connection;

@@ -1,4 +1,4 @@
-//! Sends a source into a video stream until it ends, past nodes that die and cameras that go away.
+//! Uploads a source to a video stream until it ends, recovering from node and camera failures.
 
 use std::collections::VecDeque;
 
@@ -11,20 +11,20 @@ use crate::connection::{Connection, Word};
 use crate::limits::{PAUSE_MAX, PAUSE_MIN, SILENCE_MAX, TOLD_EVERY, WAITING_BYTES_MAX};
 use crate::source::{Fragment, Reading, Source, SourceError, now_ms};
 
-/// What is sent, and where to.
+/// The source and destination of an upload.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// A file, or the address of a camera.
     pub source: String,
     /// The video stream.
     pub stream: String,
-    /// For how many hours the stream keeps what comes, if it has to be made.
+    /// The retention period in hours, if the stream has to be created.
     pub retention_hours: u32,
-    /// Whether a file is sent at the pace at which it plays.
+    /// Whether a file is sent at playback speed.
     pub as_live: bool,
 }
 
-/// Why no more is sent.
+/// Why an upload failed.
 #[derive(Debug, Error)]
 pub enum PutError {
     /// See [`SourceError`].
@@ -35,17 +35,18 @@ pub enum PutError {
     Call(#[from] levada_client::Error),
 }
 
-/// Sends a source, and tells by `say` how it goes. Dropped, it ends at once: what was not acknowledged is lost.
+/// Uploads a source and reports progress through the callback. Dropping the future stops it immediately, and
+/// unacknowledged fragments are lost.
 ///
 /// # Errors
-/// There is nothing to be read, or the nodes refuse it. What may pass is tried again.
+/// The source cannot be read, or the nodes reject the upload. Retryable errors are retried.
 pub async fn put(
     nodes: &Nodes,
     config: &Config,
     say: &(dyn Fn(&str) + Sync),
 ) -> Result<(), PutError> {
     let source = Source::new(&config.source, config.as_live);
-    // Before anything is made for it.
+    // Open the source first, so that no stream is created for an unreadable one.
     let mut reading = source.open().await?;
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let kept_hours = loop {
@@ -93,7 +94,7 @@ pub async fn put(
     Ok(())
 }
 
-/// What the nodes have.
+/// Totals of the acknowledged fragments.
 #[derive(Default)]
 struct Total {
     fragments: u64,
@@ -118,12 +119,12 @@ struct Sending<'a> {
     config: &'a Config,
     say: &'a (dyn Fn(&str) + Sync),
     source: &'a Source,
-    /// Whether the stream keeps anything: only then it is said when a fragment is on the disks.
+    /// Whether the stream retains data. Only then does a node acknowledge fragments as persisted.
     is_kept: bool,
-    /// Fragments that the nodes may not have yet, in order.
+    /// Unacknowledged fragments, in order.
     waiting: VecDeque<Fragment>,
     waiting_bytes: usize,
-    /// How many of them went out by the connection that is open.
+    /// How many of them were sent on the current connection.
     sent: usize,
     total: Total,
     told_at: Instant,
@@ -131,7 +132,7 @@ struct Sending<'a> {
 }
 
 impl Sending<'_> {
-    /// Sends what a source gives until it ends and the nodes have it.
+    /// Sends fragments until the source ends and all are acknowledged.
     async fn all_of(&mut self, reading: &mut Reading) -> Result<(), PutError> {
         let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let mut has_ended = false;
@@ -143,7 +144,7 @@ impl Sending<'_> {
                 }
                 continue;
             };
-            // The first fragment is there when its last frame is.
+            // The first fragment becomes available only after its last frame.
             let played_ms = first.timecode_ms + first.duration_ms;
             let began_at_ms = reading
                 .began_at_ms
@@ -180,7 +181,7 @@ impl Sending<'_> {
         Ok(())
     }
 
-    /// Sends by one connection, and says why it ended. None: there is no more to be sent.
+    /// Sends on one connection and returns why it ended, or `None` if nothing is left to send.
     async fn by(
         &mut self,
         connection: Connection,
@@ -224,7 +225,7 @@ impl Sending<'_> {
         Ok(None)
     }
 
-    /// Takes a fragment of the source. Of a camera, the oldest are given up when there is no more room.
+    /// Buffers a fragment. For a camera, drops the oldest fragments when the buffer is full.
     fn take(&mut self, fragment: Fragment) {
         self.waiting_bytes += fragment.data.len();
         self.waiting.push_back(fragment);
@@ -243,7 +244,7 @@ impl Sending<'_> {
         }
     }
 
-    /// Says how long it played.
+    /// Removes the oldest fragment and returns its duration in milliseconds.
     fn drop_first(&mut self) -> u64 {
         self.sent = self.sent.saturating_sub(1);
         self.waiting.pop_front().map_or(0, |fragment| {
@@ -252,7 +253,7 @@ impl Sending<'_> {
         })
     }
 
-    /// Takes note of what a node says, and whether it is that a fragment is there.
+    /// Handles an acknowledgement. Returns whether it confirms a fragment.
     fn hear(&mut self, word: Word) -> bool {
         let timecode_ms = match word {
             Word::Persisted(timecode_ms) => timecode_ms,
@@ -262,7 +263,7 @@ impl Sending<'_> {
                     "video stream {} rejected a fragment: {why}",
                     self.config.stream
                 ));
-                // Sent again, it would be refused again.
+                // A resent fragment would be rejected again.
                 if self
                     .waiting
                     .front()

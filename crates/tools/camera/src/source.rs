@@ -1,4 +1,4 @@
-//! A camera or a file, as ffmpeg reads it: fragments of Matroska, with the encoder's own frames wherever a browser can play them.
+//! Reads a camera or a file with ffmpeg as Matroska fragments. Frames that browsers can play are not re-encoded.
 
 use std::io;
 use std::process::Stdio;
@@ -17,49 +17,49 @@ use crate::limits::{
     COMPLAINTS_MAX, FRAGMENT_BYTES_MAX, FRAGMENT_SECS_MAX, FRAGMENTS_QUEUED, READ_BYTES,
 };
 
-/// Why there is nothing to send.
+/// Why a source cannot be read.
 #[derive(Debug, Error)]
 pub enum SourceError {
-    /// It is not installed.
+    /// ffmpeg is not installed.
     #[error(
         "failed to start {program} ({error}); install ffmpeg, which is required to read cameras \
          and video files"
     )]
     Program {
-        /// Which one of ffmpeg's programs.
+        /// The program that failed to start.
         program: &'static str,
-        /// What the system said.
+        /// The underlying error.
         error: io::Error,
     },
-    /// ffmpeg gives nothing.
+    /// ffmpeg produced no media.
     #[error("{name} cannot be read: {why}")]
     Unreadable {
         /// The source, without its password.
         name: String,
-        /// ffmpeg's last words.
+        /// ffmpeg's last error lines.
         why: String,
     },
-    /// Sound alone is not sent.
+    /// The source has no video track.
     #[error("{name} has no video track")]
     NoPicture {
         /// The source, without its password.
         name: String,
     },
-    /// What ffmpeg gives cannot be sent.
+    /// ffmpeg's output cannot be split into fragments.
     #[error(transparent)]
     Split(#[from] SplitError),
 }
 
-/// What is read.
+/// A camera or a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
-    /// As ffmpeg wants it: a file or a URL.
+    /// The path or URL that is passed to ffmpeg.
     address: String,
-    /// The same, without its password.
+    /// The address without its password.
     pub(crate) name: String,
-    /// Whether it goes on for ever, at its own pace.
+    /// Whether the source is an endless real-time stream.
     pub(crate) is_live: bool,
-    /// Whether a file is read as if it were a camera.
+    /// Whether a file is read at playback speed.
     is_slowed: bool,
 }
 
@@ -78,11 +78,11 @@ impl Source {
         }
     }
 
-    /// What ffmpeg must be told before the source itself.
+    /// ffmpeg's input arguments.
     fn input(&self) -> Vec<&str> {
         let mut words = Vec::new();
         if self.address.to_ascii_lowercase().starts_with("rtsp") {
-            // By UDP packets are lost, and each one is a grey picture.
+            // UDP loses packets, and each loss corrupts the picture.
             words.extend(["-rtsp_transport", "tcp"]);
         }
         words.extend(["-i", &self.address]);
@@ -101,7 +101,7 @@ impl Source {
         }
     }
 
-    /// Looks at what it has.
+    /// Detects the source's tracks.
     async fn probe(&self) -> Result<Tracks, SourceError> {
         let mut command = Command::new("ffprobe");
         command.args([
@@ -146,7 +146,7 @@ impl Source {
         })
     }
 
-    /// Begins to read it.
+    /// Starts ffmpeg.
     pub(crate) async fn open(&self) -> Result<Reading, SourceError> {
         let tracks = self.probe().await?;
         let mut command = Command::new("ffmpeg");
@@ -178,7 +178,7 @@ impl Source {
                 "aac"
             },
         ]);
-        // A cluster is a fragment: it ends before each key frame, or where AWS would take no more.
+        // Each Matroska cluster is a fragment. It ends before a key frame or at AWS's limit.
         let longest = format!(
             "{}",
             FRAGMENT_SECS_MAX.parse::<f64>().unwrap_or(9.0) * 1000.0
@@ -214,7 +214,7 @@ impl Source {
         };
         let task = tokio::spawn(async move {
             if let Err(error) = source.read(child, output, complaints, &sender).await {
-                // Nobody wants it any more if this fails.
+                // An error means that the receiver was dropped.
                 let _ = sender.send(Err(error)).await;
             }
         });
@@ -225,7 +225,7 @@ impl Source {
         })
     }
 
-    /// Gives fragments as they become whole, until ffmpeg ends.
+    /// Sends each complete fragment to the channel until ffmpeg exits.
     async fn read(
         &self,
         mut child: Child,
@@ -273,25 +273,25 @@ struct Tracks {
     lasts_ms: u64,
 }
 
-/// A source that is being read. Dropped, ffmpeg ends.
+/// A source that is being read. Dropping it kills ffmpeg.
 pub(crate) struct Reading {
     pub(crate) fragments: mpsc::Receiver<Result<Fragment, SourceError>>,
-    /// When it is said to have been recorded. None: as it comes.
+    /// The recording's start time. `None` uses the arrival time.
     pub(crate) began_at_ms: Option<u64>,
     _task: AbortOnDropHandle<()>,
 }
 
-/// A fragment that is whole.
+/// A complete fragment.
 #[derive(Clone, Debug)]
 pub(crate) struct Fragment {
-    /// What stands before the first fragment of a stream.
+    /// The Matroska header that precedes the first fragment of a request.
     pub(crate) header: Bytes,
     pub(crate) timecode_ms: u64,
     pub(crate) duration_ms: u64,
     pub(crate) data: Bytes,
 }
 
-/// Puts a fragment together.
+/// Assembles a fragment.
 #[derive(Default)]
 struct Making {
     header: Bytes,
@@ -332,7 +332,7 @@ async fn last_lines(output: Option<ChildStderr>) -> String {
     last.join("; ")
 }
 
-/// A URL without the name and the password in it.
+/// Removes the user name and password from a URL.
 fn without_password(address: &str) -> String {
     let Some((scheme, rest)) = address.split_once("://") else {
         return address.to_owned();
@@ -357,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_source_is_named_without_its_password() {
+    fn source_name_omits_password() {
         for (address, name, is_live) in [
             (
                 "rtsp://admin:p@ss@10.0.0.9:554/ch1",

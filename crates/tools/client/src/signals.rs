@@ -1,20 +1,20 @@
-//! The signals that ask a process to end.
+//! Handles the termination signals, SIGINT and SIGTERM.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Receives them from its making on.
+/// Receives the termination signals that arrive after its creation.
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl Signals {
-    /// Begins to receive them.
+    /// Installs the signal handlers.
     ///
     /// # Errors
-    /// The system does not let it.
+    /// A handler cannot be installed.
     pub fn new() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -22,7 +22,7 @@ impl Signals {
         })
     }
 
-    /// Waits until the process is to end.
+    /// Waits for a termination signal.
     pub async fn end(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}

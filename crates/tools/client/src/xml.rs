@@ -1,4 +1,4 @@
-//! Parses answers of the Query protocol: elements with texts. Attributes and namespaces have no meaning there.
+//! Parses Query protocol responses into elements and text. Attributes and namespaces are ignored.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use quick_xml::escape::resolve_predefined_entity;
 use quick_xml::events::Event;
 use quick_xml::reader::Reader;
 
-/// The deepest nesting of elements. AWS's answers have seven levels.
+/// Maximum nesting depth. AWS's responses have seven levels.
 const DEPTH_MAX: usize = 32;
 
 /// An element with its text and children.
@@ -21,7 +21,7 @@ impl Element {
     /// Parses a document, and returns its root.
     pub fn parse(text: &str) -> Option<Self> {
         let mut reader = Reader::from_str(text);
-        // The elements that are open. The first one is not of the document, and gets the root as its child.
+        // The stack of open elements. The first is a sentinel that receives the root as its child.
         let mut open = vec![Self::default()];
         loop {
             match reader.read_event().ok()? {
@@ -55,7 +55,7 @@ impl Element {
         document.children.into_iter().next()
     }
 
-    /// All elements of a name below this one, at any depth: in AWS's answers each name has one meaning.
+    /// All descendants with this name, at any depth. In AWS's responses each name has one meaning.
     pub fn all<'a>(&'a self, name: &str) -> Vec<&'a Self> {
         let mut found = Vec::new();
         for child in &self.children {
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pairs_are_found_wherever_they_are() {
+    fn pairs_are_found_at_any_depth() {
         let text = "<?xml version=\"1.0\"?>\n<R xmlns=\"x\"><Result><Attribute>\n<Name>Policy</Name>\
                     <Value>{&quot;a&quot;:&#34;&lt;é&#34;}</Value></Attribute><Attribute><Name>Empty</Name><Value/></Attribute></Result></R>";
         let root = Element::parse(text).unwrap();
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_document_is_none() {
+    fn malformed_document_returns_none() {
         for text in [
             "",
             "There was an error.",

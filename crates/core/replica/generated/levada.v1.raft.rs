@@ -19,10 +19,10 @@ pub struct Vote {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Membership {
-    /// More than one while a change of members is under way.
+    /// More than one during joint consensus.
     #[prost(message, repeated, tag = "1")]
     pub configs: ::prost::alloc::vec::Vec<Voters>,
-    /// of voters and learners, as peers reach them
+    /// the peer addresses of the voters and learners
     #[prost(btree_map = "uint64, string", tag = "2")]
     pub addresses: ::prost::alloc::collections::BTreeMap<
         u64,
@@ -52,14 +52,14 @@ pub struct Entry {
 pub mod entry {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Payload {
-        /// absent and no membership: a blank entry
+        /// a blank entry has neither a command nor a membership
         #[prost(message, tag = "2")]
         Command(super::Command),
         #[prost(message, tag = "3")]
         Membership(super::Membership),
     }
 }
-/// Proposals, each of its own lane, and the leader's stamp, in milliseconds since the epoch.
+/// Proposals, each from a different proposal queue, and the leader's timestamp in milliseconds since the epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Command {
     #[prost(uint64, tag = "1")]
@@ -67,8 +67,8 @@ pub struct Command {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub proposals: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// `to`: the node that it is meant for. One that came back with an empty directory has another id at
-/// the same address, and must not take what was meant for the node that it replaced.
+/// `to` is the intended recipient. A node that restarts with an empty data directory has a new ID at the same address,
+/// and must reject messages for the node that it replaced.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendRequest {
     #[prost(message, optional, tag = "1")]
@@ -153,10 +153,11 @@ pub struct ReadIndexReply {
     #[prost(bool, optional, tag = "2")]
     pub has_committed: ::core::option::Option<bool>,
 }
-/// A snapshot travels as begin, any number of parts, end; each is answered before the next is sent.
+/// A snapshot is sent as a begin message, any number of chunks, and an end message. Each is acknowledged before the next
+/// is sent.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotBegin {
-    /// made by the sender; names the transfer in what follows
+    /// chosen by the sender; identifies the transfer in later messages
     #[prost(uint64, tag = "1")]
     pub transfer: u64,
     #[prost(message, optional, tag = "2")]
@@ -222,7 +223,7 @@ pub struct SnapshotReply {
     #[prost(message, optional, tag = "1")]
     pub vote: ::core::option::Option<Vote>,
 }
-/// What a checkpoint says of itself.
+/// The metadata of a checkpoint.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckpointMeta {
     #[prost(message, optional, tag = "1")]

@@ -31,7 +31,7 @@ pub(super) const BATCH: usize = 500;
 const ARRIVAL_MAX: Duration = Duration::from_secs(120);
 pub(super) const RATE_MIN_MB: f64 = 100.0;
 /// The target, as a fraction of a Kinesis stream's ingest rate.
-const PART_MIN: f64 = 0.5;
+const RATIO_MIN: f64 = 0.5;
 const IDLE_STREAMS: usize = 1_000;
 const IDLE_PERCENT_MAX: f64 = 2.0;
 
@@ -232,12 +232,12 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
         met: Some(arrived_mb_s >= RATE_MIN_MB),
         ratio: None,
     });
-    let part = arrived_mb_s / taken_mb_s;
+    let ratio = arrived_mb_s / taken_mb_s;
     bench.table.figure(Figure {
         name: format!("delivery rate relative to PutRecords of {BATCH}"),
-        measured: format!("{:.0} % of {taken_mb_s:.0} MB/s", part * 100.0),
-        target: format!("≥ {:.0} %", PART_MIN * 100.0),
-        met: Some(part >= PART_MIN),
+        measured: format!("{:.0} % of {taken_mb_s:.0} MB/s", ratio * 100.0),
+        target: format!("≥ {:.0} %", RATIO_MIN * 100.0),
+        met: Some(ratio >= RATIO_MIN),
         ratio: None,
     });
     away(bench, &node, &store, (&target, &body)).await?;

@@ -15,7 +15,7 @@ use crate::load::{Plan, Report, send};
 use crate::template::queue_url;
 
 /// The target, as a fraction of the rate without the feature.
-const PART_MIN: f64 = 0.90;
+const RATIO_MIN: f64 = 0.90;
 
 /// The machine's speed drifts by more than authentication costs, so many pairs of short consecutive rounds are
 /// compared.
@@ -223,21 +223,21 @@ async fn in_turn(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
             [send::run(&without).await, first]
         });
     }
-    let part = |[without, with]: &[Report; 2]| with.messages_per_s / without.messages_per_s;
-    let [low, part, high] = quartiles(pairs.iter().map(part).collect());
+    let ratio = |[without, with]: &[Report; 2]| with.messages_per_s / without.messages_per_s;
+    let [low, ratio, high] = quartiles(pairs.iter().map(ratio).collect());
     let [without, with] =
         [0, 1].map(|side| median(pairs.iter().map(|pair| pair[side].clone()).collect()));
     bench.table.figure(Figure {
         name: format!("{}, 64 connections", with.name),
         measured: format!(
             "{:.0} % of the {:.0} messages/s of {plain} (interquartile range: {:.0} to {:.0} %)",
-            100.0 * part,
+            100.0 * ratio,
             without.messages_per_s,
             100.0 * low,
             100.0 * high
         ),
-        target: format!("{:.0} %", 100.0 * PART_MIN),
-        met: Some(part >= PART_MIN),
+        target: format!("{:.0} %", 100.0 * RATIO_MIN),
+        met: Some(ratio >= RATIO_MIN),
         ratio: None,
     });
     bench.table.load(without);

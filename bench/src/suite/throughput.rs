@@ -202,16 +202,16 @@ pub(super) async fn consume(bench: &mut Bench) -> Result<(), String> {
         delete(&nodes[0], &queue).await?;
     }
     let (sent, received) = (median(sends), median(receives));
-    let part = received.messages_per_s / sent.messages_per_s;
+    let ratio = received.messages_per_s / sent.messages_per_s;
     bench.table.figure(Figure {
         name: "three nodes, receive + delete in batches of 10, 64 connections".to_owned(),
         measured: format!(
             "{:.0} messages/s ({:.0} % of sends in batches of 10)",
             received.messages_per_s,
-            100.0 * part
+            100.0 * ratio
         ),
         target: format!("{:.0} %", 100.0 * CONSUME),
-        met: Some(part >= CONSUME),
+        met: Some(ratio >= CONSUME),
         ratio: None,
     });
     bench.table.load(sent);

@@ -137,14 +137,14 @@ impl fmt::Display for Place {
 
 impl FileWriter {
     /// Appends a chunk of a partition as the node sent it. Returns the file's row and block counts.
-    pub(crate) async fn add(&mut self, part: Vec<u8>) -> Result<(usize, usize), Error> {
+    pub(crate) async fn add(&mut self, chunk: Vec<u8>) -> Result<(usize, usize), Error> {
         let summary = match self {
             Self::Dir(writer) => {
-                writer.add(part.into())?;
+                writer.add(chunk.into())?;
                 writer.summary()
             }
             Self::Bucket(upload) => {
-                upload.add(part).await?;
+                upload.add(chunk).await?;
                 upload.summary()
             }
         };

@@ -94,14 +94,14 @@ fn parse_table_request(request: &tables::Request) -> Result<(), tables::DynamoDb
     request.validate()?;
     match request {
         tables::Request::PutItem(put) => put.condition().map(drop),
-        tables::Request::UpdateItem(update) => update.parts().map(drop),
-        tables::Request::Query(query) => query.parts("a", Some("b")).map(drop),
-        tables::Request::Scan(scan) => scan.parts().map(drop),
+        tables::Request::UpdateItem(update) => update.parse_expressions().map(drop),
+        tables::Request::Query(query) => query.parse_expressions("a", Some("b")).map(drop),
+        tables::Request::Scan(scan) => scan.parse_expressions().map(drop),
         tables::Request::TransactWriteItems(all) => all
             .transact_items
             .iter()
             .flatten()
-            .try_for_each(|one| one.part().map(drop)),
+            .try_for_each(|one| one.parse().map(drop)),
         _ => Ok(()),
     }
 }

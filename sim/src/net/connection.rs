@@ -158,10 +158,10 @@ impl AsyncRead for End {
         while buf.remaining() > 0
             && let Some(front) = direction.arrived.front_mut()
         {
-            let part = front.len().min(buf.remaining());
-            buf.put_slice(&front[..part]);
-            front.advance(part);
-            read += part;
+            let chunk_bytes = front.len().min(buf.remaining());
+            buf.put_slice(&front[..chunk_bytes]);
+            front.advance(chunk_bytes);
+            read += chunk_bytes;
             if front.is_empty() {
                 direction.arrived.pop_front();
             }
@@ -203,10 +203,10 @@ impl AsyncWrite for End {
             direction.writer = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let part = bytes.len().min(room);
-        let segment = Segment::Bytes(Bytes::copy_from_slice(&bytes[..part]));
+        let chunk_bytes = bytes.len().min(room);
+        let segment = Segment::Bytes(Bytes::copy_from_slice(&bytes[..chunk_bytes]));
         state.send(self.number, self.side, segment);
-        Poll::Ready(Ok(part))
+        Poll::Ready(Ok(chunk_bytes))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -238,7 +238,9 @@ impl Clients {
                     .is_some_and(|response| !response.to_string().contains("SenderFault")),
             });
             since_growth += usize::from(
-                self.parts(is_topic, client.random.index(MEMBERS)).await >= Some(MEMBERS),
+                self.partition_count(is_topic, client.random.index(MEMBERS))
+                    .await
+                    >= Some(MEMBERS),
             );
             client
                 .sleep(if since_growth > 0 {
@@ -253,8 +255,8 @@ impl Clients {
         batches
     }
 
-    async fn parts(&self, is_topic: bool, machine: usize) -> Option<usize> {
-        let parts = self.shared.access.call(machine, move |broker| async move {
+    async fn partition_count(&self, is_topic: bool, machine: usize) -> Option<usize> {
+        let pending = self.shared.access.call(machine, move |broker| async move {
             let (account, region) = (AccountId::DEFAULT, Region::us_east_1());
             Some(if is_topic {
                 broker
@@ -268,7 +270,7 @@ impl Clients {
                     .len()
             })
         });
-        parts.await?
+        pending.await?
     }
 
     /// Receives until every queue has each batch that was acknowledged, or of which any queue has a message.

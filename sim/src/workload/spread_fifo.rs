@@ -70,10 +70,10 @@ async fn set_mode(
             .await
     });
     let queue = set.await?.ok()?.ok()?;
-    let (name, parts) = (&queue.name, queue.partitions.len());
+    let (name, partition_count) = (&queue.name, queue.partitions.len());
     event!(
         shared.trace,
-        "{name} with {parts} parts: high throughput is {high_throughput}"
+        "{name} with {partition_count} parts: high throughput is {high_throughput}"
     );
     Some(queue)
 }

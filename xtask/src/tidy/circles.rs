@@ -192,14 +192,14 @@ fn words(text: &str) -> Vec<String> {
 /// Flattens a `use` tree into the imported names and their paths.
 fn leaves(tree: &str, before: &[String]) -> Vec<(String, Place)> {
     let tree = tree.trim();
-    let parts = |text: &str| {
+    let segments = |text: &str| {
         text.split("::")
-            .map(|part| part.trim().to_owned())
-            .filter(|part| !part.is_empty())
+            .map(|segment| segment.trim().to_owned())
+            .filter(|segment| !segment.is_empty())
             .collect::<Place>()
     };
     if let Some((head, group)) = tree.split_once('{') {
-        let before = [before, &parts(head)].concat();
+        let before = [before, &segments(head)].concat();
         let group = group.trim_end().strip_suffix('}').unwrap_or(group);
         let (mut depth, mut begin, mut found) = (0, 0, Vec::new());
         for (at, c) in group.char_indices().chain([(group.len(), ',')]) {
@@ -216,7 +216,7 @@ fn leaves(tree: &str, before: &[String]) -> Vec<(String, Place)> {
         return found;
     }
     let (path, alias) = tree.split_once(" as ").unwrap_or((tree, ""));
-    let mut path = [before, &parts(path)].concat();
+    let mut path = [before, &segments(path)].concat();
     if path.last().is_some_and(|last| last == "self") {
         path.pop();
     }
@@ -238,7 +238,7 @@ fn inside(from: &Place, path: &[String], places: &BTreeSet<&Place>) -> Option<Pl
         "crate" => return Some(rest[1..].to_vec()),
         "self" => rest = &rest[1..],
         "super" => {
-            while rest.first().is_some_and(|part| part == "super") {
+            while rest.first().is_some_and(|segment| segment == "super") {
                 base.pop();
                 rest = &rest[1..];
             }

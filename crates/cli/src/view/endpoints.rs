@@ -6,8 +6,8 @@ use levada_admin_model::routes::Switch;
 use levada_client::JsonService;
 use serde_json::json;
 
-use super::route_parts::{confirmation, facts};
 use super::routes::{self, Listing, Target};
+use super::schedule_pipe_shared::{confirmation, facts};
 use super::{VALUE_CHARS_MAX, shown, table_of};
 use crate::document::parse;
 use crate::error::Error;

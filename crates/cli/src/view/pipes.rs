@@ -5,7 +5,9 @@ use http::Method;
 use levada_admin_model::pipes::{NewPipe, PipeDetails, PipeList};
 use serde_json::{Value, json};
 
-use super::route_parts::{check_arn, checked_name, confirmation, facts, send, short, time};
+use super::schedule_pipe_shared::{
+    check_arn, checked_name, confirmation, facts, send, short, time,
+};
 use super::{Of, VALUE_CHARS_MAX, ago, table_of};
 use crate::document::or_dash;
 use crate::error::Error;

@@ -8,7 +8,9 @@ use levada_admin_model::schedules::{
 };
 use serde_json::{Value, json};
 
-use super::route_parts::{check_arn, checked_name, confirmation, facts, send, short, time};
+use super::schedule_pipe_shared::{
+    check_arn, checked_name, confirmation, facts, send, short, time,
+};
 use super::{Of, VALUE_CHARS_MAX, ago, shown, table_of};
 use crate::connection::{PAGES_MAX, warn};
 use crate::document::{or_dash, parse};
@@ -131,7 +133,7 @@ pub(crate) struct Settings {
 
 impl Selection {
     /// The group and the name.
-    fn parts(&self) -> Result<(&str, &str), Error> {
+    fn group_and_name(&self) -> Result<(&str, &str), Error> {
         let (in_name, name) = split_name(self.name.trim());
         let flag = self.group.as_deref();
         if in_name.zip(flag).is_some_and(|(a, b)| a != b) {
@@ -144,7 +146,7 @@ impl Selection {
 
     /// Like [`Self::group_and_name`], and checks that an ARN is in the selected account and region.
     async fn resolve(&self) -> Result<(&str, &str), Error> {
-        let (group, name) = self.parts()?;
+        let (group, name) = self.group_and_name()?;
         let request = json!({ "name": name, "group": group });
         check_arn(&self.of, self.name.trim(), "schedules/show", request).await?;
         Ok((group, name))
@@ -214,7 +216,7 @@ async fn create(settings: Settings) -> Result<String, Error> {
         let why = "a new schedule needs a name, not an ARN";
         return Err(Error::Message(why.to_owned()));
     }
-    let (group, name) = selection.parts()?;
+    let (group, name) = selection.group_and_name()?;
     let schedule = NewSchedule {
         group: Some(group.to_owned()),
         expression: settings.expression,

@@ -6,8 +6,8 @@ use levada_admin_model::tables::{ItemPage, TableDetails, TableList, plain_json};
 use levada_client::JsonService;
 use serde_json::json;
 
-use super::route_parts::{confirmation, facts};
 use super::routes::{self, Listing, Target};
+use super::schedule_pipe_shared::{confirmation, facts};
 use super::{UNKNOWN, figure, shown, table_of};
 use crate::connection::warn;
 use crate::document::{or_dash, parse};

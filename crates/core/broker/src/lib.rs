@@ -50,8 +50,8 @@ pub use model::{
     Topic, hash_of,
 };
 pub use queues::{
-    DeadLetters, GuardedReceive, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage,
-    QueuePart,
+    DeadLetters, GuardedReceive, MessageState, PEEKED_MAX, PartitionStats, Peek, PeekedMessage,
+    QueuePartition,
 };
 pub use resources::PolicyEdit;
 pub use resources::dropped_records::{

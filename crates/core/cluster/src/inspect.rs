@@ -228,16 +228,16 @@ fn time_syncs(path: &Path) -> io::Result<Vec<Duration>> {
 struct Copies(PathBuf);
 
 impl Copies {
-    fn of(dir: &Path, parts: &[&Path]) -> io::Result<Self> {
+    fn of(dir: &Path, store_dirs: &[&Path]) -> io::Result<Self> {
         let mut name = dir.as_os_str().to_owned();
         name.push(format!(".doctor-{}", std::process::id()));
         let copies = Self(PathBuf::from(name));
         private::create_dir_all(&copies.0)?;
-        for part in parts {
-            let Some(name) = part.file_name() else {
+        for store_dir in store_dirs {
+            let Some(name) = store_dir.file_name() else {
                 continue;
             };
-            copy_all(part, &copies.0.join(name))?;
+            copy_all(store_dir, &copies.0.join(name))?;
         }
         Ok(copies)
     }
@@ -266,7 +266,7 @@ fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
-    let [log, block_dir, checkpoints] = DataDir::parts(dir);
+    let [log, block_dir, checkpoints] = DataDir::store_dirs(dir);
     let copies = match Copies::of(dir, &[&log, &checkpoints]) {
         Ok(copies) => copies,
         Err(error) => {
@@ -276,7 +276,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
             ))];
         }
     };
-    let [log, _, checkpoints] = DataDir::parts(&copies.0);
+    let [log, _, checkpoints] = DataDir::store_dirs(&copies.0);
     let blocks = match blocks::verify(&block_dir, seal.as_deref()) {
         Ok(blocks) => blocks,
         Err(error) => {

@@ -62,13 +62,13 @@ pub struct ItemChange {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeySchema {
     #[prost(message, optional, tag = "1")]
-    pub hash: ::core::option::Option<KeyPart>,
+    pub hash: ::core::option::Option<KeyDefinition>,
     /// absent if the table has only a hash key
     #[prost(message, optional, tag = "2")]
-    pub range: ::core::option::Option<KeyPart>,
+    pub range: ::core::option::Option<KeyDefinition>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeyPart {
+pub struct KeyDefinition {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(enumeration = "KeyType", tag = "2")]
@@ -1297,14 +1297,14 @@ pub struct SubscriptionOutcome {
 }
 /// Spreads a standard queue or topic over more partitions. Its existing partitions are unchanged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AddParts {
+pub struct AddPartitions {
     #[prost(uint64, tag = "1")]
     pub id: u64,
     #[prost(uint32, repeated, tag = "2")]
     pub partitions: ::prost::alloc::vec::Vec<u32>,
     /// the expected current number of partitions
     #[prost(uint32, tag = "3")]
-    pub if_parts: u32,
+    pub if_partition_count: u32,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2117,7 +2117,7 @@ pub mod catalog {
         DropSubscription(super::DropSubscription),
         /// from format 6 on
         #[prost(message, tag = "104")]
-        AddParts(super::AddParts),
+        AddPartitions(super::AddPartitions),
         /// from format 3 on
         #[prost(message, tag = "110")]
         SetValues(super::SetValues),

@@ -9,20 +9,24 @@ use crate::catalog::{Catalog, attribute, is_fifo, redrive_policy};
 use crate::proto;
 
 /// The initial number of partitions of a standard topic, a standard queue or a high-throughput FIFO queue.
-pub const QUEUE_PARTS: usize = 3;
+pub const QUEUE_PARTITIONS_DEFAULT: usize = 3;
 
 /// The configuration of a queue that is spread over `partition_count` partitions.
 ///
 /// Missing or invalid values fall back to their defaults. A redrive target is ignored if it does not exist or is of the
 /// other queue type (FIFO or standard).
-pub fn config_of(row: &proto::QueueRow, catalog: &Catalog, parts: usize) -> proto::QueueConfig {
+pub fn config_of(
+    row: &proto::QueueRow,
+    catalog: &Catalog,
+    partition_count: usize,
+) -> proto::QueueConfig {
     let ms = |name, default_secs: u32, secs_max: u32| {
         let secs = attribute(row, name).and_then(|value| value.parse::<u32>().ok());
         u64::from(secs.unwrap_or(default_secs).min(secs_max)) * 1000
     };
     // Extra partitions add to the in-flight limit. Otherwise, growth would lower it for a backlog in the first
     // partitions.
-    let parts = parts.clamp(1, QUEUE_PARTS) as u64;
+    let partition_count = partition_count.clamp(1, QUEUE_PARTITIONS_DEFAULT) as u64;
     proto::QueueConfig {
         queue: row.queue,
         version: row.version,
@@ -38,7 +42,7 @@ pub fn config_of(row: &proto::QueueRow, catalog: &Catalog, parts: usize) -> prot
             limits::MESSAGE_RETENTION_SECS_DEFAULT,
             limits::MESSAGE_RETENTION_SECS_MAX,
         ),
-        in_flight_max: limits::IN_FLIGHT_MAX.div_ceil(parts),
+        in_flight_max: limits::IN_FLIGHT_MAX.div_ceil(partition_count),
         redrive: redrive(row, catalog),
         deduplicate_by_group: attribute(row, "DeduplicationScope") == Some("messageGroup"),
     }

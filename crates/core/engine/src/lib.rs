@@ -39,7 +39,8 @@ pub use catalog::{
 };
 pub use compatibility::{NotKnown, read_proposal};
 pub use config::{
-    QUEUE_PARTS, config_of, replaced_shards, shard_config_of, table_config_of, topic_config_of,
+    QUEUE_PARTITIONS_DEFAULT, config_of, replaced_shards, shard_config_of, table_config_of,
+    topic_config_of,
 };
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;

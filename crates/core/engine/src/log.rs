@@ -38,10 +38,10 @@ const EXPIRY_QUANTUM_MS: u64 = 1_000;
 const POSITION_MAX: u64 = 1 << 56;
 
 /// Sections of the log's rows in a snapshot.
-pub(crate) const PART_HEADER: u8 = 0x02;
-pub(crate) const PART_BLOCKS: u8 = 0x03;
-pub(crate) const PART_TIMES: u8 = 0x04;
-pub(crate) const PART_TAIL: u8 = 0x05;
+pub(crate) const SECTION_HEADER: u8 = 0x02;
+pub(crate) const SECTION_BLOCKS: u8 = 0x03;
+pub(crate) const SECTION_TIMES: u8 = 0x04;
+pub(crate) const SECTION_TAIL: u8 = 0x05;
 
 /// The second (since the epoch) that contains `at`.
 pub(crate) fn quantum_of(at: Timestamp) -> u64 {
@@ -473,19 +473,19 @@ impl Log {
         if self.skipped > 0 {
             header.u64(self.skipped);
         }
-        rows.put(PART_HEADER, 0, header.finish());
-        rows.put_all(PART_BLOCKS, &self.blocks, |w, (first, meta)| {
+        rows.put(SECTION_HEADER, 0, header.finish());
+        rows.put_all(SECTION_BLOCKS, &self.blocks, |w, (first, meta)| {
             w.u64(*first);
             w.u64(meta.last);
             w.u64(u64::from(meta.live));
         });
-        rows.put_all(PART_TIMES, &self.times, |w, (first, quantum)| {
+        rows.put_all(SECTION_TIMES, &self.times, |w, (first, quantum)| {
             w.u64(*first);
             w.u64(*quantum);
         });
         for (position, record) in (self.tail_first..).zip(&self.tail) {
             if let Some(record) = record {
-                rows.put_sliced(PART_TAIL, position, record.clone());
+                rows.put_sliced(SECTION_TAIL, position, record.clone());
             }
         }
     }
@@ -493,29 +493,29 @@ impl Log {
     /// Reads one row that `encode` wrote. Rows arrive in key order. `suffix` is the row's index or position.
     pub(crate) fn load(
         &mut self,
-        part: u8,
+        section: u8,
         suffix: u64,
         value: &Bytes,
     ) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "log");
-        match part {
-            PART_HEADER => {
+        match section {
+            SECTION_HEADER => {
                 let next = Some(r.u64()?).filter(|n| (1..POSITION_MAX).contains(n));
                 self.next = next.ok_or(RestoreError::Row("log"))?;
                 self.skipped = if r.is_empty() { 0 } else { r.u64()? };
                 self.tail_first = self.next;
             }
-            PART_BLOCKS => {
+            SECTION_BLOCKS => {
                 while !r.is_empty() {
                     self.load_block(r.u64()?, r.u64()?, r.u32()?)?;
                 }
             }
-            PART_TIMES => {
+            SECTION_TIMES => {
                 while !r.is_empty() {
                     self.load_time(r.u64()?, r.u64()?)?;
                 }
             }
-            PART_TAIL => self.load_tail(suffix, value)?,
+            SECTION_TAIL => self.load_tail(suffix, value)?,
             _ => return Err(RestoreError::Row("log")),
         }
         Ok(())

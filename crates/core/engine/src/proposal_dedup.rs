@@ -11,7 +11,7 @@ use levada_types::Timestamp;
 use prost::Message;
 
 use crate::proto::{Outcome, ReceiveOutcome, outcome};
-use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_part};
+use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
 
 /// A proposer that is idle for this long is evicted. It far exceeds any caller's timeout.
 const IDLE_MS: u64 = 600_000;
@@ -120,7 +120,7 @@ impl ProposalDedup {
         key: &[u8],
         value: &Bytes,
     ) -> Result<(), RestoreError> {
-        let origin = u64::from_be_bytes(key_part(key, 0, "lane")?);
+        let origin = u64::from_be_bytes(key_field(key, 0, "lane")?);
         let lane = self.lanes.entry(origin).or_default();
         if table == Table::Lane {
             let mut r = Reader::new(value, "lane");
@@ -128,7 +128,7 @@ impl ProposalDedup {
             lane.forgotten_through = r.u64()?;
             self.idle.insert((lane.last_at, origin));
         } else {
-            let sequence = u64::from_be_bytes(key_part(key, 8, "lane")?);
+            let sequence = u64::from_be_bytes(key_field(key, 8, "lane")?);
             lane.answers.insert(sequence, value.clone());
         }
         Ok(())

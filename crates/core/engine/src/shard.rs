@@ -25,8 +25,8 @@ use queue::{ShardQueue, Side};
 const EXPIRY_QUANTUM_MS: u64 = 60_000;
 
 /// Sections of a shard's rows in a snapshot, in addition to those of its log.
-pub(crate) const PART_SHARD: u8 = 0x01;
-pub(crate) const PART_SHARD_STATE: u8 = 0x06;
+pub(crate) const SECTION_SHARD: u8 = 0x01;
+pub(crate) const SECTION_SHARD_STATE: u8 = 0x06;
 
 /// The writes of the current second, for rate limiting. A record above the byte limit is accepted if the window is
 /// empty, and its bytes count against the following seconds.
@@ -236,7 +236,11 @@ impl Shard {
     }
 
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        rows.put(PART_SHARD, 0, prost::Message::encode_to_vec(&self.config));
+        rows.put(
+            SECTION_SHARD,
+            0,
+            prost::Message::encode_to_vec(&self.config),
+        );
         self.log.encode(rows);
         self.tier.encode(rows);
         let mut state = Writer::default();
@@ -245,12 +249,12 @@ impl Shard {
         state.u64(self.taken.records);
         state.u64(self.taken.bytes);
         state.u64(self.bytes_taken);
-        rows.put(PART_SHARD_STATE, 0, state.finish());
+        rows.put(SECTION_SHARD_STATE, 0, state.finish());
         queue::encode(&self.queues, rows);
     }
 
-    pub(crate) fn load_queues(&mut self, part: u8, value: &[u8]) -> Result<(), RestoreError> {
-        queue::load(&mut self.queues, part, value)
+    pub(crate) fn load_queues(&mut self, section: u8, value: &[u8]) -> Result<(), RestoreError> {
+        queue::load(&mut self.queues, section, value)
     }
 
     pub(crate) fn load_state(&mut self, value: &[u8]) -> Result<(), RestoreError> {

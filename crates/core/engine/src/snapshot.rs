@@ -102,7 +102,7 @@ impl Rows {
         QueueRows {
             rows: self,
             table: Table::Queue,
-            part_offset: 0,
+            section_offset: 0,
             queue,
         }
     }
@@ -112,7 +112,7 @@ impl Rows {
         QueueRows {
             rows: self,
             table: Table::Topic,
-            part_offset: 0,
+            section_offset: 0,
             queue: topic,
         }
     }
@@ -129,44 +129,44 @@ pub(crate) struct QueueRows<'a> {
     rows: &'a mut Rows,
     table: Table,
     queue: QueueId,
-    part_offset: u8,
+    section_offset: u8,
 }
 
 impl QueueRows<'_> {
     /// A writer that adds an offset to each section, so that its rows sort after their owner's configuration.
-    pub(crate) fn with_part_offset(&mut self, part_offset: u8) -> QueueRows<'_> {
+    pub(crate) fn with_section_offset(&mut self, section_offset: u8) -> QueueRows<'_> {
         QueueRows {
             rows: self.rows,
             table: self.table,
             queue: self.queue,
-            part_offset,
+            section_offset,
         }
     }
 
     /// Adds the row (`section`, `suffix`).
-    pub(crate) fn put(&mut self, part: u8, suffix: u64, value: impl Into<Bytes>) {
-        self.rows.put(self.table, &self.key(part, suffix), value);
+    pub(crate) fn put(&mut self, section: u8, suffix: u64, value: impl Into<Bytes>) {
+        self.rows.put(self.table, &self.key(section, suffix), value);
     }
 
-    fn key(&self, part: u8, suffix: u64) -> [u8; QUEUE_KEY_BYTES - 1] {
+    fn key(&self, section: u8, suffix: u64) -> [u8; QUEUE_KEY_BYTES - 1] {
         let mut key = [0; QUEUE_KEY_BYTES - 1];
         key[..8].copy_from_slice(&self.queue.0.to_be_bytes());
-        key[8] = self.part_offset + part;
+        key[8] = self.section_offset + section;
         key[9..].copy_from_slice(&suffix.to_be_bytes());
         key
     }
 
     /// Like [`Self::put`], but slices a large value into continuation rows.
-    pub(crate) fn put_sliced(&mut self, part: u8, suffix: u64, mut value: Bytes) {
+    pub(crate) fn put_sliced(&mut self, section: u8, suffix: u64, mut value: Bytes) {
         if self.rows.has_continuations && value.len() > 2 * SMALL_ROW_BYTES {
-            self.put_continuations(part, suffix, &value.split_off(SMALL_ROW_BYTES));
+            self.put_continuations(section, suffix, &value.split_off(SMALL_ROW_BYTES));
         }
-        self.put(part, suffix, value);
+        self.put(section, suffix, value);
     }
 
-    fn put_continuations(&mut self, part: u8, suffix: u64, value: &Bytes) {
+    fn put_continuations(&mut self, section: u8, suffix: u64, value: &Bytes) {
         for (index, chunk) in (0_u32..).zip(value.chunks(SMALL_ROW_BYTES)) {
-            let key = [&self.key(part, suffix)[..], &index.to_be_bytes()].concat();
+            let key = [&self.key(section, suffix)[..], &index.to_be_bytes()].concat();
             self.rows.put(self.table, &key, value.slice_ref(chunk));
         }
     }
@@ -174,29 +174,29 @@ impl QueueRows<'_> {
     /// Like [`Self::put_all`] with [`Writer::bytes`], in small rows. A large entry is not copied, but sliced into continuation rows.
     pub(crate) fn put_all_sliced<'e>(
         &mut self,
-        part: u8,
+        section: u8,
         entries: impl IntoIterator<Item = &'e Bytes>,
     ) {
         if !self.rows.has_continuations {
-            return self.put_all(part, entries, |writer, entry| writer.bytes(entry));
+            return self.put_all(section, entries, |writer, entry| writer.bytes(entry));
         }
         let (mut row, mut suffix) = (Writer::default(), 0);
         for entry in entries {
             let is_large = entry.len() > SMALL_ROW_BYTES;
             if is_large {
                 row.u64(entry.len() as u64);
-                self.put_continuations(part, suffix, entry);
+                self.put_continuations(section, suffix, entry);
             } else {
                 row.bytes(entry);
             }
             if is_large || row.0.len() >= SMALL_ROW_BYTES {
-                self.put(part, suffix, Bytes::copy_from_slice(&row.0));
+                self.put(section, suffix, Bytes::copy_from_slice(&row.0));
                 row.0.clear();
                 suffix += 1;
             }
         }
         if !row.0.is_empty() {
-            self.put(part, suffix, row.finish());
+            self.put(section, suffix, row.finish());
         }
     }
 
@@ -204,18 +204,18 @@ impl QueueRows<'_> {
     /// if there are no entries.
     pub(crate) fn put_all<T>(
         &mut self,
-        part: u8,
+        section: u8,
         entries: impl IntoIterator<Item = T>,
         write: impl FnMut(&mut Writer, T),
     ) {
-        self.put_all_in_rows_of(ROW_BYTES, part, entries, write);
+        self.put_all_in_rows_of(ROW_BYTES, section, entries, write);
     }
 
     /// Like [`Self::put_all`], but ends a row once it has `row_bytes`.
     pub(crate) fn put_all_in_rows_of<T>(
         &mut self,
         row_bytes: usize,
-        part: u8,
+        section: u8,
         entries: impl IntoIterator<Item = T>,
         mut write: impl FnMut(&mut Writer, T),
     ) {
@@ -225,13 +225,13 @@ impl QueueRows<'_> {
             write(&mut row, entry);
             if row.0.len() >= row_bytes {
                 // A copy has no spare capacity, which would double the snapshot's memory.
-                self.put(part, suffix, Bytes::copy_from_slice(&row.0));
+                self.put(section, suffix, Bytes::copy_from_slice(&row.0));
                 row.0.clear();
                 suffix += 1;
             }
         }
         if !row.0.is_empty() {
-            self.put(part, suffix, row.finish());
+            self.put(section, suffix, row.finish());
         }
     }
 }
@@ -343,7 +343,7 @@ pub(crate) fn decode<M: Message + Default>(
 }
 
 /// The `N` bytes of a key that start at offset `at`.
-pub(crate) fn key_part<const N: usize>(
+pub(crate) fn key_field<const N: usize>(
     key: &[u8],
     at: usize,
     what: &'static str,

@@ -36,13 +36,13 @@ const EXPIRY_QUANTUM_MS: u64 = 60_000;
 pub(crate) const WAITING_ITEMS_MAX: usize = 500_000;
 
 /// Sections of a topic's rows in a snapshot, in addition to those of its log.
-pub(crate) const PART_CONFIG: u8 = 0x00;
-pub(crate) const PART_STATE: u8 = 0x01;
-pub(crate) const PART_REPLAYS: u8 = 0x06;
-pub(crate) const PART_DEDUPLICATION: u8 = 0x07;
+pub(crate) const SECTION_CONFIG: u8 = 0x00;
+pub(crate) const SECTION_STATE: u8 = 0x01;
+pub(crate) const SECTION_REPLAYS: u8 = 0x06;
+pub(crate) const SECTION_DEDUPLICATION: u8 = 0x07;
 /// Replaces the previous section if any ID has a group tag (format 6).
-const PART_TAGGED_DEDUPLICATION: u8 = 0x08;
-const PART_FAN_OUTS: u8 = 0x09;
+const SECTION_TAGGED_DEDUPLICATION: u8 = 0x08;
+const SECTION_FAN_OUTS: u8 = 0x09;
 
 /// The progress of a replay.
 #[derive(Clone, Copy, Debug)]
@@ -353,12 +353,16 @@ impl Topic {
     }
 
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        rows.put(PART_CONFIG, 0, prost::Message::encode_to_vec(&self.config));
+        rows.put(
+            SECTION_CONFIG,
+            0,
+            prost::Message::encode_to_vec(&self.config),
+        );
         let mut state = Writer::default();
         state.u64(self.archive_from);
-        rows.put(PART_STATE, 0, state.finish());
+        rows.put(SECTION_STATE, 0, state.finish());
         self.log.encode(rows);
-        rows.put_all(PART_REPLAYS, &self.replays, |w, (subscription, of)| {
+        rows.put_all(SECTION_REPLAYS, &self.replays, |w, (subscription, of)| {
             w.u64(*subscription);
             w.u64(of.replay);
             w.u64(of.next);
@@ -368,7 +372,7 @@ impl Topic {
         let ids = &self.deduplication;
         if ids.has_tags() {
             rows.put_all(
-                PART_TAGGED_DEDUPLICATION,
+                SECTION_TAGGED_DEDUPLICATION,
                 ids.tags().zip(ids.iter()),
                 |w, (tag, entry)| {
                     w.u64(tag);
@@ -376,9 +380,9 @@ impl Topic {
                 },
             );
         } else {
-            rows.put_all(PART_DEDUPLICATION, ids.iter(), Deduplication::write);
+            rows.put_all(SECTION_DEDUPLICATION, ids.iter(), Deduplication::write);
         }
-        rows.put_all(PART_FAN_OUTS, self.fan_outs.values(), |w, fan_out| {
+        rows.put_all(SECTION_FAN_OUTS, self.fan_outs.values(), |w, fan_out| {
             w.u64(fan_out.position);
             w.u64(fan_out.after);
             w.u64(fan_out.last);
@@ -388,14 +392,14 @@ impl Topic {
     /// Reads one row that `encode` wrote, except the first, which is the configuration.
     pub(crate) fn load(
         &mut self,
-        part: u8,
+        section: u8,
         suffix: u64,
         value: &bytes::Bytes,
     ) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "topic");
-        match part {
-            PART_STATE => self.archive_from = r.u64()?,
-            PART_REPLAYS => {
+        match section {
+            SECTION_STATE => self.archive_from = r.u64()?,
+            SECTION_REPLAYS => {
                 while !r.is_empty() {
                     let subscription = r.u64()?;
                     let replaying = Replaying {
@@ -407,17 +411,17 @@ impl Topic {
                     self.replays.insert(subscription, replaying);
                 }
             }
-            PART_DEDUPLICATION => {
+            SECTION_DEDUPLICATION => {
                 while !r.is_empty() {
                     self.deduplication.restore(&mut r)?;
                 }
             }
-            PART_TAGGED_DEDUPLICATION => {
+            SECTION_TAGGED_DEDUPLICATION => {
                 while !r.is_empty() {
                     self.deduplication.restore_tagged(r.u64()?, &mut r)?;
                 }
             }
-            PART_FAN_OUTS => {
+            SECTION_FAN_OUTS => {
                 while !r.is_empty() {
                     self.add_fan_out(FanOut {
                         position: r.u64()?,
@@ -426,7 +430,7 @@ impl Topic {
                     });
                 }
             }
-            _ => self.log.load(part, suffix, value)?,
+            _ => self.log.load(section, suffix, value)?,
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use levada_types::{PartitionId, QueueId, Timestamp};
 use sha2::{Digest, Sha256};
 
 use crate::proto::{Deliver, Record, TransferItem};
-use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_part};
+use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
 
 /// A pending transfer of one message, without its payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -408,12 +408,12 @@ impl Transfers {
         key: &[u8],
         value: &[u8],
     ) -> Result<(), RestoreError> {
-        let peer = PartitionId(u32::from_be_bytes(key_part(key, 0, "transfer")?));
+        let peer = PartitionId(u32::from_be_bytes(key_field(key, 0, "transfer")?));
         let mut r = Reader::new(value, "transfer");
         match table {
             Table::Outbox => self.outboxes.entry(peer).or_default().last = r.u64()?,
             Table::OutboxItem => {
-                let number = u64::from_be_bytes(key_part(key, 4, "transfer")?);
+                let number = u64::from_be_bytes(key_field(key, 4, "transfer")?);
                 let item = decode_item(number, &mut r)?;
                 let items = &mut self.outboxes.entry(peer).or_default().items;
                 if items.back().is_some_and(|last| last.number >= number) {

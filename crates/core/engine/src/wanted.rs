@@ -32,7 +32,7 @@ impl Row<'_> {
         }
     }
 
-    fn has_part_in(&self, partition: PartitionId) -> bool {
+    fn is_stored_in(&self, partition: PartitionId) -> bool {
         match self {
             Self::Queue(row) => row.partitions.contains(&partition.0),
             Self::Shard(_, shard) => shard.partition == partition.0,
@@ -88,7 +88,7 @@ impl Catalog {
         match self.row_of(number) {
             Some(row) => {
                 let is_behind = have.is_none_or(|have| have < row.version());
-                (is_behind && row.has_part_in(partition)).then(|| row.configure(self))
+                (is_behind && row.is_stored_in(partition)).then(|| row.configure(self))
             }
             // An ID that the local catalog has not assigned yet belongs to a newer resource, which must not be dropped.
             None => (have.is_some() && self.is_gone(number))

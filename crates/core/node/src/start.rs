@@ -13,7 +13,7 @@ use levada_cluster::{
 use levada_placement::COPIES;
 use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
 use levada_router::tier::Tier;
-use levada_router::{Members, Records, Router, RouterParts};
+use levada_router::{Members, Records, Router, RouterComponents};
 use levada_rpc::{Identity, PeerOptions, PeerServer, Peers, Roster, TransportServer};
 use levada_storage::DataDir;
 use levada_storage::identity::DataDirError;
@@ -67,7 +67,7 @@ pub(crate) async fn start(
 }
 
 /// The components that a node needs before it belongs to a cluster.
-struct EarlyParts {
+struct EarlyComponents {
     bootstrap: Arc<Bootstrap>,
     handler: Arc<Handler>,
     peers: Peers,
@@ -83,7 +83,7 @@ async fn start_once(
     environment: &Environment,
     options: &NodeOptions,
 ) -> Result<Node, Interruption> {
-    let early = open_early_parts(environment, options).await?;
+    let early = open_early_components(environment, options).await?;
     let open = async {
         let (cluster, membership) = become_member(environment, options, &early).await?;
         let opened = open_node(environment, &early, cluster, &membership, options).await?;
@@ -116,7 +116,7 @@ async fn start_once(
 async fn become_member(
     environment: &Environment,
     options: &NodeOptions,
-    early: &EarlyParts,
+    early: &EarlyComponents,
 ) -> Result<(u64, Membership), Interruption> {
     let (bootstrap, roster) = (&early.bootstrap, early.peers.roster());
     let on_phase = &environment.on_start_phase;
@@ -161,7 +161,7 @@ async fn become_member(
 }
 
 /// Releases the port and the directory, and returns the error.
-async fn close(early: EarlyParts, error: Interruption) -> Interruption {
+async fn close(early: EarlyComponents, error: Interruption) -> Interruption {
     early.stop.cancel();
     if early.server.await.is_err() {
         tracing::warn!("the peer listener did not stop cleanly");
@@ -189,10 +189,10 @@ async fn open_directory(
 }
 
 /// The stores are opened before the peer port, because every connection starts with the timeline that the log holds.
-async fn open_early_parts(
+async fn open_early_components(
     environment: &Environment,
     options: &NodeOptions,
-) -> Result<EarlyParts, StartError> {
+) -> Result<EarlyComponents, StartError> {
     let dir = open_directory(environment, options).await?;
     let stored = Membership::of(dir.node())
         .map_err(|e| StartError::DataDir(format!("{}: {e}", dir.path().display())))?;
@@ -232,7 +232,7 @@ async fn open_early_parts(
     let stop = CancellationToken::new();
     let address = options.peers_listen.filter(|_| membership.fenced.is_none());
     let server = listen(environment, address, handler.clone(), stop.clone()).await?;
-    Ok(EarlyParts {
+    Ok(EarlyComponents {
         bootstrap,
         handler,
         peers,
@@ -268,7 +268,7 @@ async fn listen(
 
 async fn open_node(
     environment: &Environment,
-    early: &EarlyParts,
+    early: &EarlyComponents,
     cluster: u64,
     membership: &Membership,
     options: &NodeOptions,
@@ -313,7 +313,7 @@ async fn open_node(
     ));
     let mut duties = broker.duties();
     duties.extend(cluster.duties());
-    let router = Router::new(RouterParts {
+    let router = Router::new(RouterComponents {
         node,
         members,
         replicas,
@@ -351,9 +351,9 @@ async fn open_copies(
     is_new: bool,
 ) -> Result<(), StartError> {
     let is_known = router.is_created();
-    let takes_part = membership.founder || is_new;
+    let is_initial_member = membership.founder || is_new;
     let is_given = membership.joined && membership.members.len() > COPIES;
-    let all = !is_known && takes_part && !is_given;
+    let all = !is_known && is_initial_member && !is_given;
     let placed: BTreeSet<PartitionId> = router.catalog().read(|catalog| {
         let rows = catalog.all_placed();
         rows.map(|row| PartitionId(row.partition)).collect()

@@ -7,7 +7,7 @@ mod copies;
 mod leaders;
 mod liveness;
 mod load_balance;
-mod new_parts;
+mod partition_choice;
 mod plan;
 mod replica_sets;
 
@@ -15,6 +15,6 @@ pub use copies::{CATALOG_VOTERS_MAX, COPIES, Vote};
 pub use leaders::{leader_of_set, preferred_leader};
 pub use liveness::{FailureDetector, Liveness, Observation, Observations};
 pub use load_balance::{Exchange, Watch, Work};
-pub use new_parts::{OpenPartition, choose_parts};
+pub use partition_choice::{OpenPartition, choose_partitions};
 pub use plan::{Blocked, Plan, Reported, RowVersions, Votes, set_of};
 pub use replica_sets::{Candidate, Sets, plan, plan_leaders};

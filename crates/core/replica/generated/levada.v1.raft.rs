@@ -184,7 +184,7 @@ pub struct SnapshotBeginReply {
     pub lacking: ::prost::alloc::vec::Vec<BlockName>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SnapshotPart {
+pub struct SnapshotChunk {
     #[prost(uint64, tag = "1")]
     pub transfer: u64,
     #[prost(message, repeated, tag = "2")]

@@ -126,7 +126,7 @@ pub struct Group {
     clock: Arc<ClusterClock>,
     events: Arc<Events>,
     /// Number of snapshot chunks that this replica has delivered. Used to detect a stalled learner.
-    parts_taken: Arc<AtomicU64>,
+    snapshot_chunks_sent: Arc<AtomicU64>,
     batches: Batches,
     /// Shared by the writes in flight, and held exclusively by a [`WriteBarrier`].
     writes: Arc<RwLock<()>>,
@@ -150,7 +150,7 @@ impl Group {
         applied: Arc<Applied>,
         clock: Arc<ClusterClock>,
         events: Arc<Events>,
-        parts_taken: Arc<AtomicU64>,
+        snapshot_chunks_sent: Arc<AtomicU64>,
     ) -> Self {
         Self {
             id,
@@ -160,7 +160,7 @@ impl Group {
             applied,
             clock,
             events,
-            parts_taken,
+            snapshot_chunks_sent,
             batches: Batches::default(),
             writes: Arc::default(),
             installs: Semaphore::new(1),

@@ -75,13 +75,13 @@ impl Incoming {
         Ok(proto::SnapshotBeginReply { lacking }.encode_to_vec().into())
     }
 
-    pub(crate) fn part(
+    pub(crate) fn add_chunk(
         &self,
         from: NodeId,
         partition: PartitionId,
-        part: proto::SnapshotPart,
+        chunk: proto::SnapshotChunk,
     ) -> io::Result<Bytes> {
-        for block in part.blocks {
+        for block in chunk.blocks {
             let name = block
                 .name
                 .ok_or_else(|| codec::malformed("snapshot part: a block has no ID"))?;
@@ -93,11 +93,11 @@ impl Incoming {
             self.blocks.put(block_of(partition, &name), records);
         }
         let mut transfers = self.lock();
-        let transfer = expect(transfers.get_mut(&(from, partition)), part.transfer)?;
+        let transfer = expect(transfers.get_mut(&(from, partition)), chunk.transfer)?;
         transfer
             .snapshot
             .rows
-            .extend(part.rows.into_iter().map(|row| (row.key, row.value)));
+            .extend(chunk.rows.into_iter().map(|row| (row.key, row.value)));
         Ok(Bytes::new())
     }
 

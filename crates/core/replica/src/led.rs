@@ -211,12 +211,12 @@ impl Follower {
         self.call(method::SNAPSHOT_BEGIN, begin.encode_to_vec())
             .await?;
         let rows = Partition::new(P).snapshot().into_iter();
-        let part = proto::SnapshotPart {
+        let chunk = proto::SnapshotChunk {
             transfer,
             rows: rows.map(|(key, value)| proto::Row { key, value }).collect(),
             blocks: Vec::new(),
         };
-        self.call(method::SNAPSHOT_PART, part.encode_to_vec())
+        self.call(method::SNAPSHOT_CHUNK, chunk.encode_to_vec())
             .await?;
         let end = proto::SnapshotEnd { transfer };
         self.call(method::SNAPSHOT_END, end.encode_to_vec()).await?;

@@ -152,10 +152,10 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         let mut entries = Vec::new();
         let mut next = start;
         while next < end {
-            let part = self.entries(next, end, usize::MAX)?;
-            let Some(last) = part.last() else { break };
+            let chunk = self.entries(next, end, usize::MAX)?;
+            let Some(last) = chunk.last() else { break };
             next = last.log_id.index + 1;
-            entries.extend(part);
+            entries.extend(chunk);
         }
         Ok(entries)
     }

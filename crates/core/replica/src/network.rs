@@ -40,7 +40,7 @@ pub(crate) mod method {
     pub(crate) const PRE_VOTE: u32 = 4;
     pub(crate) const TRANSFER: u32 = 5;
     pub(crate) const SNAPSHOT_BEGIN: u32 = 6;
-    pub(crate) const SNAPSHOT_PART: u32 = 7;
+    pub(crate) const SNAPSHOT_CHUNK: u32 = 7;
     pub(crate) const SNAPSHOT_END: u32 = 8;
     pub(crate) const READ_INDEX: u32 = 9;
     /// Method numbers from this value up belong to other crates.
@@ -58,7 +58,7 @@ pub(crate) mod refusal {
 }
 
 /// A snapshot chunk is sent once it reaches this size.
-const SNAPSHOT_PART_BYTES: usize = 1024 * 1024;
+const SNAPSHOT_CHUNK_BYTES: usize = 1024 * 1024;
 /// Timeout for one snapshot chunk. After a timeout the transfer is abandoned, and retried later.
 const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -82,7 +82,7 @@ pub(crate) struct Network {
     /// Receives reports of blocks that could not be read for a snapshot.
     pub(crate) events: Arc<Events>,
     /// Number of snapshot chunks that this replica has delivered.
-    pub(crate) parts_taken: Arc<AtomicU64>,
+    pub(crate) snapshot_chunks_sent: Arc<AtomicU64>,
     pub(crate) seat: Seat,
 }
 
@@ -94,7 +94,7 @@ pub(crate) struct Connection {
     blocks: Arc<BlockStore>,
     blocking: Blocking,
     events: Arc<Events>,
-    parts_taken: Arc<AtomicU64>,
+    snapshot_chunks_sent: Arc<AtomicU64>,
     seat: Seat,
     heartbeat: bool,
     /// The member rejected a snapshot for lack of space.
@@ -124,7 +124,7 @@ impl Network {
             blocks: self.blocks.clone(),
             blocking: self.blocking,
             events: self.events.clone(),
-            parts_taken: self.parts_taken.clone(),
+            snapshot_chunks_sent: self.snapshot_chunks_sent.clone(),
             seat: self.seat.clone(),
             heartbeat,
             is_full: AtomicBool::new(false),
@@ -371,15 +371,15 @@ impl Connection {
             to: self.target,
         };
         let reply: proto::SnapshotBeginReply = self.bulk(method::SNAPSHOT_BEGIN, begin).await?;
-        let mut part = proto::SnapshotPart {
+        let mut chunk = proto::SnapshotChunk {
             transfer,
             ..Default::default()
         };
         let mut bytes = 0;
         for (key, value) in snapshot.rows {
             bytes += key.len() + value.len();
-            part.rows.push(proto::Row { key, value });
-            self.send_if_full(&mut part, &mut bytes).await?;
+            chunk.rows.push(proto::Row { key, value });
+            self.send_if_full(&mut chunk, &mut bytes).await?;
         }
         for name in reply.lacking {
             let id = self.block_id(&name);
@@ -401,21 +401,21 @@ impl Connection {
                     record: record.clone(),
                 })
                 .collect();
-            part.blocks.push(proto::Block {
+            chunk.blocks.push(proto::Block {
                 name: Some(name),
                 records,
             });
-            self.send_if_full(&mut part, &mut bytes).await?;
+            self.send_if_full(&mut chunk, &mut bytes).await?;
         }
         bytes = usize::MAX;
-        self.send_if_full(&mut part, &mut bytes).await?;
+        self.send_if_full(&mut chunk, &mut bytes).await?;
         let mut install =
             std::pin::pin!(self.bulk(method::SNAPSHOT_END, proto::SnapshotEnd { transfer }));
         let reply: proto::SnapshotReply = loop {
             if let Ok(reply) = tokio::time::timeout(INSTALL_PROGRESS_INTERVAL, &mut install).await {
                 break reply?;
             }
-            self.parts_taken.fetch_add(1, Ordering::Relaxed);
+            self.snapshot_chunks_sent.fetch_add(1, Ordering::Relaxed);
         };
         Ok(SnapshotResponse::new(
             codec::required_vote(reply.vote).map_err(unreadable)?,
@@ -424,24 +424,24 @@ impl Connection {
 
     async fn send_if_full(
         &self,
-        part: &mut proto::SnapshotPart,
+        chunk: &mut proto::SnapshotChunk,
         bytes: &mut usize,
     ) -> Result<(), RpcError> {
-        if *bytes < SNAPSHOT_PART_BYTES {
+        if *bytes < SNAPSHOT_CHUNK_BYTES {
             return Ok(());
         }
-        let transfer = part.transfer;
+        let transfer = chunk.transfer;
         let full = std::mem::replace(
-            part,
-            proto::SnapshotPart {
+            chunk,
+            proto::SnapshotChunk {
                 transfer,
                 ..Default::default()
             },
         );
         *bytes = 0;
-        self.bulk::<proto::SnapshotBeginReply>(method::SNAPSHOT_PART, full)
+        self.bulk::<proto::SnapshotBeginReply>(method::SNAPSHOT_CHUNK, full)
             .await?;
-        self.parts_taken.fetch_add(1, Ordering::Relaxed);
+        self.snapshot_chunks_sent.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 

@@ -119,14 +119,14 @@ impl Replicas {
             .raft_config()
             .validate()
             .map_err(io::Error::other)?;
-        let parts_taken = Arc::new(AtomicU64::new(0));
+        let snapshot_chunks_sent = Arc::new(AtomicU64::new(0));
         let network = Network {
             partition,
             peers: self.peers.clone(),
             blocks: self.blocks.clone(),
             blocking,
             events: events.clone(),
-            parts_taken: parts_taken.clone(),
+            snapshot_chunks_sent: snapshot_chunks_sent.clone(),
             seat: Seat::new(self.log.slowness()),
         };
         let raft = Raft::<TypeConfig, Machine>::new(
@@ -157,7 +157,7 @@ impl Replicas {
             applied,
             self.clock.clone(),
             events,
-            parts_taken,
+            snapshot_chunks_sent,
         ));
         tokio::spawn(Group::end_with_replica(
             group.clone(),

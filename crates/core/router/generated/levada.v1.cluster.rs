@@ -507,7 +507,7 @@ pub struct LookRequest {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LookReply {
     #[prost(message, repeated, tag = "1")]
-    pub parts: ::prost::alloc::vec::Vec<PartLook>,
+    pub partitions: ::prost::alloc::vec::Vec<PartLook>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PartLook {

@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_engine::QUEUE_PARTS;
+use levada_engine::QUEUE_PARTITIONS_DEFAULT;
 use levada_placement::{
-    CATALOG_VOTERS_MAX, COPIES, OpenPartition, Vote, choose_parts, leader_of_set, preferred_leader,
+    CATALOG_VOTERS_MAX, COPIES, OpenPartition, Vote, choose_partitions, leader_of_set,
+    preferred_leader,
 };
 use levada_types::{NodeId, PartitionId};
 
@@ -115,17 +116,17 @@ impl Router {
     }
 
     /// The nearest of the given partitions: a healthy one that this node leads, else any healthy one, else the first.
-    pub fn nearest(&self, parts: &[PartitionId]) -> Option<PartitionId> {
-        if let [only] = parts {
+    pub fn nearest(&self, partitions: &[PartitionId]) -> Option<PartitionId> {
+        if let [only] = partitions {
             return Some(*only);
         }
         let first = |is_it: &dyn Fn(&Route) -> bool| {
-            let mut parts = parts.iter();
-            parts.find(|part| self.route(**part).is_some_and(|route| is_it(&route)))
+            let mut partitions = partitions.iter();
+            partitions.find(|partition| self.route(**partition).is_some_and(|route| is_it(&route)))
         };
         first(&|route| route.leader() == Some(self.node()) && route.is_healthy())
             .or_else(|| first(&Route::is_healthy))
-            .or(parts.first())
+            .or(partitions.first())
             .copied()
     }
 
@@ -153,49 +154,49 @@ impl Router {
                 partition: partition.0,
                 leader: self.preferred_leader(partition),
                 bytes_per_s: self.loads().of(partition),
-                queues: self.catalog().read(|c| c.parts_in(partition)),
+                queues: self.catalog().read(|c| c.resource_count_in(partition)),
             })
             .collect();
-        let parts = if single {
+        let partition_count = if single {
             1
         } else {
-            QUEUE_PARTS.min(self.members().count()).max(1)
+            QUEUE_PARTITIONS_DEFAULT.min(self.members().count()).max(1)
         };
-        choose_parts(&open, parts, name)
+        choose_partitions(&open, partition_count, name)
     }
 
     /// The partitions to add to `partitions` so that every member leads one of them, provided that there are enough.
-    pub fn missing_parts(&self, parts: &[u32]) -> Vec<u32> {
-        let mut leaders: BTreeSet<_> = parts
+    pub fn partitions_to_add(&self, partitions: &[u32]) -> Vec<u32> {
+        let mut leaders: BTreeSet<_> = partitions
             .iter()
-            .filter_map(|part| self.leader_in_turn(PartitionId(*part)))
+            .filter_map(|partition| self.leader_in_turn(PartitionId(*partition)))
             .collect();
         let mut open = self.open_partitions();
-        open.sort_by_cached_key(|part| {
+        open.sort_by_cached_key(|partition| {
             (
-                self.loads().of(*part),
-                self.catalog().read(|c| c.parts_in(*part)),
+                self.loads().of(*partition),
+                self.catalog().read(|c| c.resource_count_in(*partition)),
             )
         });
-        open.retain(|part| {
-            self.leader_in_turn(*part)
+        open.retain(|partition| {
+            self.leader_in_turn(*partition)
                 .is_some_and(|leader| leaders.insert(leader))
         });
-        open.into_iter().map(|part| part.0).collect()
+        open.into_iter().map(|partition| partition.0).collect()
     }
 
     /// Chooses a partition for each of `count` new shards or tables, preferring those with the fewest resources.
     pub fn place_shards(&self, count: usize) -> Vec<u32> {
         // This also reads the catalog, so it must be called outside `read` below: the lock is not reentrant.
         let open = self.open_partitions();
-        let mut parts: Vec<(usize, u32)> = self.catalog().read(|catalog| {
+        let mut usage: Vec<(usize, u32)> = self.catalog().read(|catalog| {
             let open = open.iter();
-            open.map(|partition| (catalog.parts_in(*partition), partition.0))
+            open.map(|partition| (catalog.resource_count_in(*partition), partition.0))
                 .collect()
         });
         let mut chosen = Vec::with_capacity(count);
         while chosen.len() < count {
-            let Some(least) = parts.iter_mut().min() else {
+            let Some(least) = usage.iter_mut().min() else {
                 break;
             };
             chosen.push(least.1);

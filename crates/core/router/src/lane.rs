@@ -262,22 +262,22 @@ async fn gather<T>(
 fn split(mut jobs: Vec<Job>) -> Vec<Vec<Job>> {
     // Claims go last, so that they find the messages that this batch sends or unblocks.
     jobs.sort_by_key(|job| (!job.can_expire(), job.claims_from != 0));
-    let mut parts = Vec::with_capacity(1);
-    let mut part: Vec<Job> = Vec::with_capacity(jobs.len());
+    let mut proposals = Vec::with_capacity(1);
+    let mut proposal: Vec<Job> = Vec::with_capacity(jobs.len());
     let mut bytes = 0;
     for job in jobs {
-        if let Some(last) = part.last()
+        if let Some(last) = proposal.last()
             && (bytes + job.command.size() > PROPOSAL_BYTES_MAX
                 || last.can_expire() != job.can_expire())
         {
-            parts.push(std::mem::take(&mut part));
+            proposals.push(std::mem::take(&mut proposal));
             bytes = 0;
         }
         bytes += job.command.size();
-        part.push(job);
+        proposal.push(job);
     }
-    parts.push(part);
-    parts
+    proposals.push(proposal);
+    proposals
 }
 
 /// Appends the claims of long polls that wait for the messages that `jobs` send.

@@ -88,14 +88,17 @@ impl Router {
     ///
     /// # Errors
     /// Like [`Self::check_capacity`], if no partition accepts a send.
-    pub fn part_for_send(&self, parts: &[PartitionId]) -> Result<PartitionId, RouteError> {
-        let mut part = self.nearest(parts).ok_or(RouteError::Unavailable)?;
-        if !self.has_space(part) {
-            let mut others = parts.to_vec();
+    pub fn partition_for_send(
+        &self,
+        partitions: &[PartitionId],
+    ) -> Result<PartitionId, RouteError> {
+        let mut partition = self.nearest(partitions).ok_or(RouteError::Unavailable)?;
+        if !self.has_space(partition) {
+            let mut others = partitions.to_vec();
             others.retain(|other| self.has_space(*other));
-            part = self.nearest(&others).ok_or(RouteError::DiskFull)?;
+            partition = self.nearest(&others).ok_or(RouteError::DiskFull)?;
         }
-        self.check_capacity(part).map(|()| part)
+        self.check_capacity(partition).map(|()| partition)
     }
 
     /// Rejects a send while the partition has no majority with free space, or this node's disk falls behind.

@@ -52,7 +52,7 @@ pub struct Router {
 }
 
 /// The components from which a [`Router`] is built.
-pub struct RouterParts {
+pub struct RouterComponents {
     /// This node.
     pub node: NodeId,
     /// The members.
@@ -105,22 +105,22 @@ pub(crate) struct Shared {
 
 impl Router {
     /// Creates a router without routes; see [`Router::add_route`].
-    pub fn new(parts: RouterParts) -> Self {
+    pub fn new(components: RouterComponents) -> Self {
         let shared = Shared {
-            node: parts.node,
-            members: parts.members,
-            replicas: parts.replicas,
-            records: parts.records,
+            node: components.node,
+            members: components.members,
+            replicas: components.replicas,
+            records: components.records,
             waiters: Waiters::default(),
             standing: Arc::default(),
-            catalog: CatalogCopy::new(parts.catalog),
+            catalog: CatalogCopy::new(components.catalog),
             partitions: RwLock::default(),
             loads: Loads::default(),
             dropped: DropCounters::default(),
             disk_full: AtomicBool::new(false),
             must_purge_log: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
-            stop: parts.stop,
+            stop: components.stop,
             tasks: TaskTracker::new(),
             releases: TaskTracker::new(),
             supervisor: Supervisor::default(),
@@ -129,7 +129,7 @@ impl Router {
             // when it has no value.
             led: watch::Sender::new(rand::random::<u64>() | 1),
             partial: watch::Sender::new(false),
-            duties: parts.duties,
+            duties: components.duties,
         };
         Self {
             shared: Arc::new(shared),

@@ -152,11 +152,11 @@ mod tests {
     use super::*;
 
     const QUEUE: QueueId = QueueId(7);
-    const PART: PartitionId = PartitionId(1);
+    const PARTITION: PartitionId = PartitionId(1);
 
     fn offer(claims: &StandingClaims, ticket: Ticket) -> StandingClaim<'_> {
         let command = command::Kind::Receive(Receive::default()).into();
-        claims.offer(ticket, command, 10, &[PART])
+        claims.offer(ticket, command, 10, &[PARTITION])
     }
 
     #[test]
@@ -164,29 +164,29 @@ mod tests {
         let claims = StandingClaims::default();
         let [first, second, third] = [QUEUE; 3].map(|queue| claims.ticket(queue));
         let polls = [third, first, second].map(|ticket| offer(&claims, ticket));
-        assert_eq!(claims.take(QUEUE, PART, 11, 32).len(), 2);
+        assert_eq!(claims.take(QUEUE, PARTITION, 11, 32).len(), 2);
         let taken_by = polls.map(|poll| poll.withdraw());
-        assert_eq!(taken_by, [None, Some(PART), Some(PART)]);
+        assert_eq!(taken_by, [None, Some(PARTITION), Some(PARTITION)]);
     }
 
     #[test]
     fn take_respects_queue_partition_limit_and_cancellation() {
         let claims = StandingClaims::default();
         let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.ticket(queue)));
-        assert!(claims.take(QueueId(6), PART, 100, 32).is_empty());
+        assert!(claims.take(QueueId(6), PARTITION, 100, 32).is_empty());
         assert!(claims.take(QUEUE, PartitionId(2), 100, 32).is_empty());
-        assert_eq!(claims.take(QUEUE, PART, 100, 1).len(), 1);
+        assert_eq!(claims.take(QUEUE, PARTITION, 100, 1).len(), 1);
         drop(polls);
-        assert!(claims.take(QUEUE, PART, 100, 32).is_empty());
+        assert!(claims.take(QUEUE, PARTITION, 100, 32).is_empty());
     }
 
     #[tokio::test]
     async fn taken_receive_returns_its_outcome_after_withdrawal() {
         let claims = StandingClaims::default();
         let mut poll = offer(&claims, claims.ticket(QUEUE));
-        let taken = claims.take(QUEUE, PART, 1, 32).remove(0);
+        let taken = claims.take(QUEUE, PARTITION, 1, 32).remove(0);
         assert!(poll.completed().now_or_never().is_none());
-        assert_eq!(poll.withdraw(), Some(PART));
+        assert_eq!(poll.withdraw(), Some(PARTITION));
         let received = ReceiveOutcome {
             queue: QUEUE.0,
             ..ReceiveOutcome::default()

@@ -60,7 +60,7 @@ fn say(line: &str) -> io::Result<()> {
 }
 
 fn report(what: &str, times: &[Duration]) -> io::Result<()> {
-    let at = |part: usize| times[(times.len() - 1) * part / 1_000];
+    let at = |permille: usize| times[(times.len() - 1) * permille / 1_000];
     say(&format!(
         "{what:32} p50 {:?} p99 {:?} p99.9 {:?}",
         at(500),

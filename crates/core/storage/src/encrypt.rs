@@ -34,15 +34,15 @@ const MIB: u64 = 1 << 20;
 /// Calls `progress` with the percentage of blocks copied. They make up most of a large directory.
 pub(crate) fn copy(
     dir: &Path,
-    parts: &[PathBuf; 3],
+    stores: &[PathBuf; 3],
     seal: &Arc<Seal>,
     progress: &dyn Fn(usize),
 ) -> io::Result<()> {
     progress(0);
     clear(dir)?;
-    let used = parts
+    let used = stores
         .iter()
-        .map(|part| crate::disk::dir_bytes(part))
+        .map(|store_dir| crate::disk::dir_bytes(store_dir))
         .sum::<io::Result<u64>>()?;
     let free = Space::of(dir)?.free_bytes;
     if free < used {
@@ -55,12 +55,12 @@ pub(crate) fn copy(
     tracing::info!(mib = used / MIB, dir = %dir.display(), "encrypting the existing data in the data directory");
     private::create_dir_within(dir, WORK_DIR)?;
     let work = dir.join(WORK_DIR);
-    let to = |part: &Path| {
-        let to = work.join(part.file_name().unwrap_or_default());
+    let to = |store_dir: &Path| {
+        let to = work.join(store_dir.file_name().unwrap_or_default());
         std::fs::create_dir(&to)?;
         Ok::<_, io::Error>(to)
     };
-    let [log, blocks, checkpoints] = parts;
+    let [log, blocks, checkpoints] = stores;
     copy_log(log, &to(log)?, seal)?;
     copy_blocks(blocks, &to(blocks)?, seal, progress)?;
     copy_checkpoints(checkpoints, &to(checkpoints)?, seal)?;
@@ -68,16 +68,16 @@ pub(crate) fn copy(
 }
 
 /// Replaces the originals with their encrypted copies, if there are any. Can be called again after an interruption.
-pub(crate) fn put_in_place(dir: &Path, parts: &[PathBuf; 3]) -> io::Result<()> {
+pub(crate) fn put_in_place(dir: &Path, stores: &[PathBuf; 3]) -> io::Result<()> {
     let work = dir.join(WORK_DIR);
     if !work.try_exists()? {
         return Ok(());
     }
-    for part in parts {
-        let made = work.join(part.file_name().unwrap_or_default());
+    for store_dir in stores {
+        let made = work.join(store_dir.file_name().unwrap_or_default());
         if made.try_exists()? {
-            remove_dir(part)?;
-            std::fs::rename(&made, part)?;
+            remove_dir(store_dir)?;
+            std::fs::rename(&made, store_dir)?;
             sync_dir(dir)?;
         }
     }

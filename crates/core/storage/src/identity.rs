@@ -198,15 +198,15 @@ impl DataDir {
             path: self.path.clone(),
             source,
         };
-        let parts = Self::parts(&self.path);
+        let stores = Self::store_dirs(&self.path);
         let mut node = self.node.clone();
         let key = match (&node.encryption, keys) {
             (None, None) => return encrypt::clear(&self.path).map_err(io),
             (None, Some(keys)) => {
                 let (key, wrapped) = keys.make().map_err(locked)?;
-                let is_new = std::fs::read_dir(&parts[0]).map_err(io)?.next().is_none();
+                let is_new = std::fs::read_dir(&stores[0]).map_err(io)?.next().is_none();
                 if !is_new {
-                    encrypt::copy(&self.path, &parts, &Arc::new(Seal::new(&key)), progress)
+                    encrypt::copy(&self.path, &stores, &Arc::new(Seal::new(&key)), progress)
                         .map_err(io)?;
                 }
                 node.encryption = Some(wrapped);
@@ -224,7 +224,7 @@ impl DataDir {
         if node != self.node {
             write_node(&self.path.join(NODE_FILE), &node)?;
         }
-        encrypt::put_in_place(&self.path, &parts).map_err(io)?;
+        encrypt::put_in_place(&self.path, &stores).map_err(io)?;
         self.node = node;
         self.seal = Some(Arc::new(Seal::new(&key)));
         Ok(())
@@ -268,8 +268,8 @@ impl DataDir {
     }
 
     /// The paths of a directory's log, blocks and checkpoints.
-    pub fn parts(path: &Path) -> [PathBuf; 3] {
-        [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR].map(|part| path.join(part))
+    pub fn store_dirs(path: &Path) -> [PathBuf; 3] {
+        [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR].map(|store_dir| path.join(store_dir))
     }
 
     /// The node's id.

@@ -166,8 +166,8 @@ mod tests {
     ) -> Result<Vec<(u64, Bytes)>, ObjectError> {
         let mut records = Vec::new();
         for chunk in decode_header(bytes, encoded.1, encoded.0.len(), 5..5 + count)? {
-            let part = bytes.get(chunk.range.clone()).unwrap_or_default();
-            records.extend_from_slice(&chunk.decode(Bytes::copy_from_slice(part), seal)?);
+            let stored = bytes.get(chunk.range.clone()).unwrap_or_default();
+            records.extend_from_slice(&chunk.decode(Bytes::copy_from_slice(stored), seal)?);
         }
         Ok(records)
     }

@@ -69,25 +69,25 @@ impl OfflineDir {
     }
 
     /// The paths of the log, the blocks and the checkpoints.
-    fn parts(&self) -> [PathBuf; 3] {
-        DataDir::parts(&self.path).map(|part| {
+    fn store_dirs(&self) -> [PathBuf; 3] {
+        DataDir::store_dirs(&self.path).map(|store_dir| {
             // The node may have stopped while it replaced its stores with encrypted copies.
             let copy = self
                 .path
                 .join(encrypt::WORK_DIR)
-                .join(part.file_name().unwrap_or_default());
+                .join(store_dir.file_name().unwrap_or_default());
             if self.seal.is_some() && copy.exists() {
                 copy
             } else {
-                part
+                store_dir
             }
         })
     }
 
     /// Copies the log and the checkpoints into `scratch`, and opens the stores.
     pub fn open_stores(&self, scratch: &Path) -> io::Result<OfflineStores> {
-        let [log, blocks, checkpoints] = self.parts();
-        let [log_copy, _, checkpoints_copy] = DataDir::parts(scratch);
+        let [log, blocks, checkpoints] = self.store_dirs();
+        let [log_copy, _, checkpoints_copy] = DataDir::store_dirs(scratch);
         for (from, to) in [(&log, &log_copy), (&checkpoints, &checkpoints_copy)] {
             copy_dir(from, to).map_err(|error| {
                 io::Error::other(format!(

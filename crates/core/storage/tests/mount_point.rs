@@ -28,10 +28,10 @@ fn set_aside_moves_the_contents_of_a_mount_point() {
         let new = DataDir::open(path).unwrap();
         assert_ne!(new.node_id(), was);
         assert_eq!(new.node().cluster_id, None);
-        for part in DATA_DIRS {
-            let moved = std::fs::read_to_string(aside.join(part).join("file"));
-            assert_eq!(moved.unwrap(), part);
-            assert!(!path.join(part).join("file").exists());
+        for subdir in DATA_DIRS {
+            let moved = std::fs::read_to_string(aside.join(subdir).join("file"));
+            assert_eq!(moved.unwrap(), subdir);
+            assert!(!path.join(subdir).join("file").exists());
         }
         let old_node = std::fs::read_to_string(aside.join("node.json")).unwrap();
         assert!(old_node.contains(&was.0.to_string()), "{old_node}");
@@ -45,9 +45,9 @@ fn set_aside_moves_the_contents_of_a_mount_point() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");
     DataDir::open(&path).unwrap().set_cluster(7, "a").unwrap();
-    for part in DATA_DIRS {
-        std::fs::create_dir_all(path.join(part)).unwrap();
-        std::fs::write(path.join(part).join("file"), part).unwrap();
+    for subdir in DATA_DIRS {
+        std::fs::create_dir_all(path.join(subdir)).unwrap();
+        std::fs::write(path.join(subdir).join("file"), subdir).unwrap();
     }
     std::fs::create_dir(path.join("lost+found")).unwrap();
     std::fs::create_dir_all(path.join("tls")).unwrap();

@@ -87,10 +87,10 @@ struct Fragment {
 fn take_in(file: &Path) -> (Bytes, Vec<Fragment>) {
     let mut splitter = Splitter::new(50 << 20);
     let mut pieces = Vec::new();
-    for part in std::fs::read(file).expect("the stream").chunks(1400) {
+    for chunk in std::fs::read(file).expect("the stream").chunks(1400) {
         pieces.extend(
             splitter
-                .push(Bytes::copy_from_slice(part))
+                .push(Bytes::copy_from_slice(chunk))
                 .expect("a stream"),
         );
     }

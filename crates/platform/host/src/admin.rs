@@ -5,7 +5,7 @@ pub mod inspection;
 use std::collections::BTreeMap;
 
 use levada_admin_model::common::Origin;
-use levada_broker::{Broker, PartHolds, QueuePart, RouteError};
+use levada_broker::{Broker, PartitionStats, QueuePartition, RouteError};
 use levada_types::{AccountId, QueueId, Region};
 use levada_wire::AwsError;
 use serde::Deserialize;
@@ -250,18 +250,18 @@ impl Request {
 }
 
 /// The message counts of each queue's partitions.
-pub type Holds = BTreeMap<QueueId, Vec<QueuePart>>;
+pub type Holds = BTreeMap<QueueId, Vec<QueuePartition>>;
 
 /// Sums the message counts of a queue's partitions. `None` if one of them did not report its counts.
-pub fn whole(queue: QueueId, holds: &Holds) -> Option<PartHolds> {
-    let mut sum = PartHolds::default();
-    for part in holds.get(&queue)? {
-        let part = part.holds?;
-        sum.counts.ready += part.counts.ready;
-        sum.counts.in_flight += part.counts.in_flight;
-        sum.counts.delayed += part.counts.delayed;
-        sum.taken += part.taken;
-        sum.oldest_age_ms = sum.oldest_age_ms.max(part.oldest_age_ms);
+pub fn whole(queue: QueueId, holds: &Holds) -> Option<PartitionStats> {
+    let mut sum = PartitionStats::default();
+    for queue_partition in holds.get(&queue)? {
+        let queue_partition = queue_partition.stats?;
+        sum.counts.ready += queue_partition.counts.ready;
+        sum.counts.in_flight += queue_partition.counts.in_flight;
+        sum.counts.delayed += queue_partition.counts.delayed;
+        sum.taken += queue_partition.taken;
+        sum.oldest_age_ms = sum.oldest_age_ms.max(queue_partition.oldest_age_ms);
     }
     Some(sum)
 }

@@ -108,14 +108,14 @@ fn decoded(text: &str) -> Option<Vec<u8>> {
         .ok()
 }
 
-fn part<'t, T: Deserialize<'t>>(bytes: &'t [u8]) -> Result<T, TokenError> {
+fn parse_segment<'t, T: Deserialize<'t>>(bytes: &'t [u8]) -> Result<T, TokenError> {
     serde_json::from_slice(bytes).map_err(|_| TokenError::Invalid)
 }
 
 /// Parses a token's claims without verifying them, to find the provider whose keys must verify it.
 pub(crate) fn read(token: &str) -> Result<Claims, TokenError> {
     let claims = token.split('.').nth(1).and_then(decoded);
-    part(&claims.ok_or(TokenError::Invalid)?)
+    parse_segment(&claims.ok_or(TokenError::Invalid)?)
 }
 
 /// Checks a token's signature and validity period.
@@ -126,7 +126,7 @@ pub(crate) fn verify(token: &str, key_set: &str, now_ms: u64) -> Result<(), Toke
         .next()
         .and_then(decoded)
         .ok_or(TokenError::Invalid)?;
-    let header: Header = part(&header)?;
+    let header: Header = parse_segment(&header)?;
     if header.alg == Algorithm::Unsupported {
         return Err(TokenError::UnsupportedAlgorithm);
     }

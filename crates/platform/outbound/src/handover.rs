@@ -25,8 +25,8 @@ impl Handover {
 
     /// Runs a future with this flag as the current one. An auxiliary request, such as one for a token, needs a separate
     /// flag.
-    pub async fn during<F: Future>(&self, part: F) -> F::Output {
-        CURRENT.scope(self.clone(), part).await
+    pub async fn during<F: Future>(&self, future: F) -> F::Output {
+        CURRENT.scope(self.clone(), future).await
     }
 
     /// Whether the endpoint may have the message.

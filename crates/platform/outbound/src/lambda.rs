@@ -110,9 +110,9 @@ fn report(answer: Answer) -> Report {
 }
 
 fn path(arn: &str) -> Option<String> {
-    let mut parts = arn.splitn(6, ':');
-    let (_, _, service) = (parts.next()?, parts.next()?, parts.next()?);
-    let function = parts.nth(2)?.strip_prefix("function:")?;
+    let mut fields = arn.splitn(6, ':');
+    let (_, _, service) = (fields.next()?, fields.next()?, fields.next()?);
+    let function = fields.nth(2)?.strip_prefix("function:")?;
     if service != "lambda" {
         return None;
     }

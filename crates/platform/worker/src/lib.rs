@@ -29,7 +29,7 @@ pub use route_watch::{RouteWatch, RowReader};
 pub use source::internal_queue::InternalQueue;
 pub use source::queue::{
     LEASE, LEASE_RENEWAL, Message, QueueHandler, QueueSettings, QueueSource, RemoteQueue,
-    drain_queue, receive_part,
+    drain_queue, receive_partition,
 };
 pub use source::stream::checkpoint::{Checkpoint, Progress, Start};
 pub use source::stream::cursor::{ClosedShards, STALE_READ_CANARY, ShardSource, memory_needed};

@@ -27,7 +27,7 @@ pub(crate) struct Dependencies {
 
 impl Dependencies {
     fn is_leader_unchanged(&self, broker: &Broker) -> bool {
-        (self.owner.iter()).all(|owner| broker.leads_part(owner.partition) == owner.is_local)
+        (self.owner.iter()).all(|owner| broker.is_leader_of(owner.partition) == owner.is_local)
     }
 
     pub(crate) fn are_current(&self, broker: &Broker) -> bool {
@@ -89,7 +89,7 @@ impl RowReader<'_> {
     }
 
     fn set_owner(&mut self, partition: PartitionId, name: Option<String>) -> bool {
-        let is_local = self.broker.leads_part(partition);
+        let is_local = self.broker.is_leader_of(partition);
         self.dependencies.owner = Some(Owner {
             partition,
             name,

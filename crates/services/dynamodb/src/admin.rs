@@ -4,7 +4,7 @@ use levada_admin_model::tables::{
     Index, Key, KeyAttribute, Schema, TableDetails, TableList, TableSummary,
 };
 use levada_broker::Table;
-use levada_engine::proto::{KeyPart, KeySchema, KeyType, Projection};
+use levada_engine::proto::{KeyDefinition, KeySchema, KeyType, Projection};
 use levada_host::admin::inspection::Inspection;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Scope, ViewError};
 use levada_host::auth::access::AccessRequest;
@@ -128,7 +128,7 @@ fn schema(table: &Table, stream: Option<&TableStream>) -> Schema {
 }
 
 fn key(schema: Option<&KeySchema>) -> Key {
-    let attribute = |part: &KeyPart| KeyAttribute {
+    let attribute = |part: &KeyDefinition| KeyAttribute {
         name: part.name.clone(),
         data_type: match part.r#type() {
             KeyType::String => "S",

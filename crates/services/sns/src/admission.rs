@@ -60,10 +60,10 @@ pub(crate) async fn admit(
     let mut available = BTreeMap::new();
     admitted.held = hold_back(broker, topic, messages, |queue| {
         full.contains(&queue.account)
-            || !queue.partitions.iter().any(|part| {
+            || !queue.partitions.iter().any(|partition| {
                 *available
-                    .entry(*part)
-                    .or_insert_with(|| broker.accepts_messages(*part))
+                    .entry(*partition)
+                    .or_insert_with(|| broker.accepts_messages(*partition))
             })
     });
     if quotas.is_enabled() {

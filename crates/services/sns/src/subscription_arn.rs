@@ -35,8 +35,8 @@ pub(crate) fn number_of(arn: &SubscriptionArn) -> Option<u64> {
 
 fn uuid_of(topic: u64, number: u64, created_at_ms: u64) -> Uuid {
     let mut hash = Sha256::new();
-    for part in [topic, number, created_at_ms] {
-        hash.update(part.to_be_bytes());
+    for field in [topic, number, created_at_ms] {
+        hash.update(field.to_be_bytes());
     }
     let hash: [u8; 32] = hash.finalize().into();
     let mut bytes = [0; 16];

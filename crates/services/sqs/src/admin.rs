@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::queues as model;
-use levada_broker::{DeadLetters, PEEKED_MAX, PartHolds, Queue, QueuePart};
+use levada_broker::{DeadLetters, PEEKED_MAX, PartitionStats, Queue, QueuePartition};
 use levada_host::admin::{
     AdminCall, AdminOperation, AdminResult, Holds, PAGE, Request, Scope, ViewError, whole,
 };
@@ -88,7 +88,7 @@ async fn list(scope: &Scope, request: &Request) -> Value {
 async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let queue = find(scope, name).await?;
     let (found, holds) = look(scope, std::slice::from_ref(&queue)).await;
-    let parts = holds.get(&queue.id).map_or(&[][..], Vec::as_slice);
+    let partitions = holds.get(&queue.id).map_or(&[][..], Vec::as_slice);
     let sources = scope
         .broker
         .dead_letter_sources(queue.id, None, SOURCES_MAX);
@@ -106,11 +106,14 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
         modified_at_ms: queue.modified_at.as_millis(),
         tags: queue.tags.clone(),
         dead_letter_sources: sources.iter().map(|s| s.name.to_string()).collect(),
-        partitions: parts.iter().map(|p| part(p, &names)).collect()
+        partitions: partitions
+            .iter()
+            .map(|p| partition_summary(p, &names))
+            .collect()
     }))
 }
 
-fn may_be_blocked(queue: &Queue, total: Option<PartHolds>) -> bool {
+fn may_be_blocked(queue: &Queue, total: Option<PartitionStats>) -> bool {
     queue.settings.fifo
         && total.is_some_and(|total| total.counts.ready > 0 && total.counts.in_flight > 0)
 }
@@ -199,17 +202,17 @@ fn summary(queue: &Queue, dead_letters: Option<&DeadLetters>, holds: &Holds) -> 
     }
 }
 
-fn part(part: &QueuePart, names: &NodeNames) -> model::QueuePartition {
-    let leader = part.leader.map(|node| node.to_string());
+fn partition_summary(queue_partition: &QueuePartition, names: &NodeNames) -> model::QueuePartition {
+    let leader = queue_partition.leader.map(|node| node.to_string());
     model::QueuePartition {
-        partition: part.partition.0,
+        partition: queue_partition.partition.0,
         leader_name: leader.as_ref().and_then(|id| names.get(id)).map(Into::into),
         leader,
-        counts: counts(part.holds),
+        counts: counts(queue_partition.stats),
     }
 }
 
-fn counts(holds: Option<PartHolds>) -> model::Counts {
+fn counts(holds: Option<PartitionStats>) -> model::Counts {
     model::Counts {
         waiting: holds.map(|h| h.counts.ready),
         in_flight: holds.map(|h| h.counts.in_flight),
@@ -234,8 +237,8 @@ mod tests {
 
     use super::*;
 
-    fn holds(ready: u64, oldest_age_ms: Option<u64>) -> PartHolds {
-        PartHolds {
+    fn holds(ready: u64, oldest_age_ms: Option<u64>) -> PartitionStats {
+        PartitionStats {
             counts: QueueCounts {
                 ready,
                 in_flight: 1,
@@ -246,24 +249,24 @@ mod tests {
         }
     }
 
-    fn parts(of: &[Option<PartHolds>]) -> Holds {
-        let part = |(n, holds): (u32, &Option<PartHolds>)| QueuePart {
+    fn queue_stats(of: &[Option<PartitionStats>]) -> Holds {
+        let queue_partition = |(n, holds): (u32, &Option<PartitionStats>)| QueuePartition {
             partition: PartitionId(n),
             leader: None,
-            holds: *holds,
+            stats: *holds,
             failure: None,
         };
-        let parts = (1..).zip(of).map(part).collect();
-        BTreeMap::from([(QueueId(1), parts)])
+        let partitions = (1..).zip(of).map(queue_partition).collect();
+        BTreeMap::from([(QueueId(1), partitions)])
     }
 
     #[test]
     fn queue_total_requires_responses_from_all_partitions() {
-        let all = parts(&[Some(holds(3, Some(70))), Some(holds(0, None))]);
+        let all = queue_stats(&[Some(holds(3, Some(70))), Some(holds(0, None))]);
         let sum = whole(QueueId(1), &all).unwrap();
         assert_eq!((sum.counts.ready, sum.counts.in_flight), (3, 2));
         assert_eq!((sum.taken, sum.oldest_age_ms), (20, Some(70)));
-        let some = parts(&[Some(holds(3, Some(70))), None]);
+        let some = queue_stats(&[Some(holds(3, Some(70))), None]);
         assert_eq!(whole(QueueId(1), &some), None);
         assert_eq!(counts(None).waiting, None);
     }

@@ -70,17 +70,17 @@ pub(crate) fn bytes(bytes: u64) -> String {
 
 /// A time of day with its date and zone.
 pub(crate) fn time(at_ms: u64) -> String {
-    let (date, clock) = parts(at_ms);
+    let (date, clock) = date_and_time(at_ms);
     format!("{date} {clock} UTC")
 }
 
 /// Formats a time as ISO 8601.
 pub(crate) fn iso(at_ms: u64) -> String {
-    let (date, clock) = parts(at_ms);
+    let (date, clock) = date_and_time(at_ms);
     format!("{date}T{clock}Z")
 }
 
-fn parts(at_ms: u64) -> (String, String) {
+fn date_and_time(at_ms: u64) -> (String, String) {
     let days = i64::try_from(at_ms / DAY).unwrap_or(0);
     let (year, month, day) = date_of(days);
     let s = at_ms % DAY / SECOND;

@@ -164,9 +164,9 @@ impl Lines {
         self.extend(bytes);
     }
 
-    fn extend(&mut self, part: &[u8]) {
+    fn extend(&mut self, chunk: &[u8]) {
         let room = LINE_BYTES_MAX - self.begun.len();
-        let (taken, left) = part.split_at(part.len().min(room));
+        let (taken, left) = chunk.split_at(chunk.len().min(room));
         self.begun.extend_from_slice(taken);
         self.left_out += left.len();
     }
@@ -239,8 +239,8 @@ mod tests {
     async fn carriage_returns_split_traceback_lines() {
         let (mut log, mut writer) = log();
         log.begin("START");
-        for part in ["[ERROR] boom\rTraceback:\r", "\n\nnext\r", "\r\nlast"] {
-            writer.write_all(part.as_bytes()).unwrap();
+        for chunk in ["[ERROR] boom\rTraceback:\r", "\n\nnext\r", "\r\nlast"] {
+            writer.write_all(chunk.as_bytes()).unwrap();
             log.read();
         }
         log.catch_up();

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use levada_broker::Broker;
 use levada_engine::proto::{
-    IndexConfig, IndexRow, KeyPart, KeySchema, KeyType, Projection, TableRow,
+    IndexConfig, IndexRow, KeyDefinition, KeySchema, KeyType, Projection, TableRow,
 };
 use levada_types::{AccountId, Region};
 
@@ -104,7 +104,7 @@ async fn until_done<F>(
 
 fn key_of(attribute: &str) -> KeySchema {
     KeySchema {
-        hash: Some(KeyPart {
+        hash: Some(KeyDefinition {
             name: attribute.to_owned(),
             r#type: KeyType::String as i32,
         }),

@@ -17,7 +17,7 @@ const PAUSE_MS_MAX: u64 = 6_000;
 /// The maximum number of open shards. More would only be idle.
 const OPEN_MAX: usize = 6;
 /// A shard's hash range is divided into this many steps, and split at one of them.
-const PARTS: u128 = 1_000;
+const SPLIT_STEPS: u128 = 1_000;
 
 /// The random choices for a change, drawn before the stream is described.
 #[derive(Clone, Copy)]
@@ -94,9 +94,9 @@ fn choose(stream: &Stream, draw: Draw) -> Option<Step> {
         _ if open.len() < OPEN_MAX => {
             let shard = open[pick(open.len())];
             let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
-            let part = (last - first) / PARTS;
-            let at = first + part * u128::from(draw.cut);
-            (part > 1).then_some(Step::Reshard(Resharding::Split(shard.number, at)))
+            let step = (last - first) / SPLIT_STEPS;
+            let at = first + step * u128::from(draw.cut);
+            (step > 1).then_some(Step::Reshard(Resharding::Split(shard.number, at)))
         }
         _ => None,
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use levada_engine::proto::{
     AttributePath, CatalogRefusal, Comparator, Comparison, ConditionStep, ItemRead, ItemWrite,
-    KeyPart, KeySchema, KeyType, Operand, PathStep, QueryTable, RangeCondition, RangeTest,
+    KeyDefinition, KeySchema, KeyType, Operand, PathStep, QueryTable, RangeCondition, RangeTest,
     ReadItems, TableRow, TableSizeReply, WriteDelete, WriteItems, WriteStatus, condition_step,
     item_write, operand, path_step,
 };
@@ -222,7 +222,7 @@ fn catalog_key(table_name: &str) -> Result<(AccountId, Region, String), RouteErr
 
 fn catalog_row(table_name: &str) -> Result<TableRow, RouteError> {
     let (account, region, name) = catalog_key(table_name)?;
-    let string_key = |name: &str| KeyPart {
+    let string_key = |name: &str| KeyDefinition {
         name: name.to_owned(),
         r#type: KeyType::String.into(),
     };

@@ -5,7 +5,7 @@ mod stream;
 mod table;
 mod topic;
 
-pub(crate) use queue::Parts;
+pub(crate) use queue::PartitionSet;
 pub use queue::{Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage};
 pub use stream::{Stream, hash_of};
 pub(crate) use stream::{is_open, log_of};

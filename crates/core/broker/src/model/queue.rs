@@ -89,15 +89,15 @@ impl Queue {
 
 /// The partitions in which a receive may find messages, with the ID and version of their queue.
 #[derive(Clone, Debug)]
-pub(crate) struct Parts {
+pub(crate) struct PartitionSet {
     pub(crate) id: QueueId,
     pub(crate) version: u64,
     pub(crate) partitions: Vec<PartitionId>,
 }
 
 impl Queue {
-    pub(crate) fn parts(&self) -> Parts {
-        Parts {
+    pub(crate) fn partition_set(&self) -> PartitionSet {
+        PartitionSet {
             id: self.id,
             version: self.version,
             partitions: self.partitions.clone(),
@@ -112,7 +112,7 @@ impl Queue {
     /// The sequence number of the FIFO message at a position in a partition. It is unique in the queue, increases
     /// within each partition, and equals the position if the queue has one partition.
     pub fn sequence(&self, partition: PartitionId, position: u64) -> u64 {
-        let index = self.partitions.iter().position(|part| *part == partition);
+        let index = self.partitions.iter().position(|other| *other == partition);
         position
             .saturating_mul(self.partitions.len() as u64)
             .saturating_add(index.unwrap_or(0) as u64)
@@ -122,8 +122,8 @@ impl Queue {
     /// standard queue.
     pub fn partition_for(&self, group: &str, turn: u64) -> Option<PartitionId> {
         if self.settings.fifo {
-            let parts: Vec<u32> = self.partitions.iter().map(|p| p.0).collect();
-            return partition_of_group(group, &parts);
+            let partitions: Vec<u32> = self.partitions.iter().map(|p| p.0).collect();
+            return partition_of_group(group, &partitions);
         }
         let turn = usize::try_from(turn % self.partitions.len().max(1) as u64).ok()?;
         self.partitions.get(turn).copied()

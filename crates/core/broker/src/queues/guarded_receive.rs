@@ -22,10 +22,10 @@ impl GuardedReceive {
     /// block others.
     pub(super) fn new(
         partition: PartitionId,
-        (part, mut claims): (ReceiveOutcome, ClaimGuard),
+        (outcome, mut claims): (ReceiveOutcome, ClaimGuard),
     ) -> Self {
         let mut has_gap = false;
-        let messages = part.claimed.into_iter().filter_map(|claimed| {
+        let messages = outcome.claimed.into_iter().filter_map(|claimed| {
             let is_of_stream = claimed.log != 0;
             let record = match claimed.record {
                 // The caller reads the record from the shard.
@@ -45,7 +45,7 @@ impl GuardedReceive {
             let (queue, generation) = if is_of_stream {
                 (claimed.log, claimed.generation)
             } else {
-                (part.queue, claimed.receive_count)
+                (outcome.queue, claimed.receive_count)
             };
             Some(ReceivedMessage {
                 receipt: Receipt {
@@ -65,7 +65,7 @@ impl GuardedReceive {
         });
         let received = Received {
             messages: messages.collect(),
-            over_limit: part.over_limit,
+            over_limit: outcome.over_limit,
         };
         Self { received, claims }
     }

@@ -165,12 +165,12 @@ impl Broker {
             other => return unexpected(other),
         };
         let partitions: Vec<_> = row.partitions.into_iter().map(PartitionId).collect();
-        self.purge_parts(queue, &partitions).await.map(Ok)
+        self.purge_partitions(queue, &partitions).await.map(Ok)
     }
 
     /// Deletes all messages in some partitions of a queue, regardless of earlier purges.
     #[boxed]
-    pub async fn purge_parts(
+    pub async fn purge_partitions(
         &self,
         queue: &Arc<Queue>,
         partitions: &[PartitionId],
@@ -185,16 +185,16 @@ impl Broker {
     /// Sums the message counts that the leaders of the queue's partitions report.
     #[boxed]
     pub async fn counts(&self, queue: &Arc<Queue>) -> Result<QueueCounts, RouteError> {
-        let current = Current(self, queue).parts();
-        let parts = current
+        let current = Current(self, queue).partition_set();
+        let requests = current
             .partitions
             .iter()
             .map(|partition| self.counts_of(queue.id, *partition));
         let mut sum = QueueCounts::default();
-        for part in futures::future::try_join_all(parts).await? {
-            sum.ready += part.ready;
-            sum.in_flight += part.in_flight;
-            sum.delayed += part.delayed;
+        for counts in futures::future::try_join_all(requests).await? {
+            sum.ready += counts.ready;
+            sum.in_flight += counts.in_flight;
+            sum.delayed += counts.delayed;
         }
         Ok(sum)
     }
@@ -242,11 +242,11 @@ impl Broker {
         };
         // A partition whose leader is unreachable is configured later: when its leader sees the change in the catalog,
         // or by the first request that finds it out of date.
-        let parts = queue
+        let requests = queue
             .partitions
             .iter()
             .map(|partition| self.router.configure(queue.id, *partition));
-        futures::future::join_all(parts).await;
+        futures::future::join_all(requests).await;
         Ok(Ok(queue))
     }
 

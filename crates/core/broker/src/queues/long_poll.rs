@@ -36,23 +36,23 @@ impl Broker {
         options: &ReceiveOptions,
     ) -> Result<GuardedReceive, RouteError> {
         let deadline = Instant::now() + Duration::from_millis(options.wait_ms);
-        let may_defer = options.attempt.is_none() && source.parts().partitions.len() > 1;
+        let may_defer = options.attempt.is_none() && source.partition_set().partitions.len() > 1;
         let mut query_at =
             Some(Instant::now() + QUERY_LEADERS_AFTER).filter(|at| may_defer && *at < deadline);
         let mut skip_empty = query_at.is_some();
-        let id = source.parts().id;
+        let id = source.partition_set().id;
         let mut parked = self.router.waiters().park(id);
         let mut late = Vec::new();
         let claims = self.router.standing_claims();
         let ticket = claims.ticket(id);
         loop {
-            let parts = &source.parts();
-            self.watch_remote_parts(parts)?;
+            let partition_set = &source.partition_set();
+            self.watch_remote_partitions(partition_set)?;
             // Enabled before the claim, so that a wake-up in between is not missed.
             let mut notified = pin!(parked.notify.notified());
             notified.as_mut().enable();
             parked.is_claiming = true;
-            let round = self.claim(source, parts, options, skip_empty, &mut late);
+            let round = self.claim(source, partition_set, options, skip_empty, &mut late);
             let mut messages = round.await?;
             if !messages.is_empty() {
                 return Ok(messages);
@@ -63,8 +63,13 @@ impl Broker {
 
             // A poll returns the messages of only one claim, and a receive attempt must be repeatable.
             let mut standing = (late.is_empty() && options.attempt.is_none()).then(|| {
-                let command = claim_command(id, parts.version, options);
-                claims.offer(ticket, command, options.messages_max, &parts.partitions)
+                let command = claim_command(id, partition_set.version, options);
+                claims.offer(
+                    ticket,
+                    command,
+                    options.messages_max,
+                    &partition_set.partitions,
+                )
             });
             let completed = OptionFuture::from(standing.as_mut().map(StandingClaim::completed));
             let event = tokio::select! {

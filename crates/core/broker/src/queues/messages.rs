@@ -18,7 +18,7 @@ use levada_types::{PartitionId, QueueId, Receipt, boxed};
 
 use super::guarded_receive::GuardedReceive;
 use crate::broker::Broker;
-use crate::model::{Parts, Queue, ReceiveOptions, Received};
+use crate::model::{PartitionSet, Queue, ReceiveOptions, Received};
 
 /// When a partition has had no live leader for this long, a receive moves on to the queue's other partitions.
 const RECEIVE_FAILOVER: Duration = Duration::from_millis(120);
@@ -26,7 +26,7 @@ const RECEIVE_FAILOVER: Duration = Duration::from_millis(120);
 /// A source of messages for a receive: a queue, a single queue partition, or a queue on a stream.
 pub(crate) trait Source: Sync {
     /// The source's ID and the partitions that may have messages. A long poll calls it again for each pass.
-    fn parts(&self) -> Parts;
+    fn partition_set(&self) -> PartitionSet;
 
     /// Configures the source in a partition that lacks it or has an older version of it.
     fn bring_up<'a>(
@@ -37,8 +37,8 @@ pub(crate) trait Source: Sync {
 }
 
 impl Source for Queue {
-    fn parts(&self) -> Parts {
-        Self::parts(self)
+    fn partition_set(&self) -> PartitionSet {
+        Self::partition_set(self)
     }
 
     fn bring_up<'a>(
@@ -54,14 +54,14 @@ impl Source for Queue {
 pub(super) struct Current<'a>(pub(super) &'a Broker, pub(super) &'a Queue);
 
 impl Source for Current<'_> {
-    fn parts(&self) -> Parts {
+    fn partition_set(&self) -> PartitionSet {
         let Self(broker, queue) = self;
         broker
             .queue(queue.id)
             .as_deref()
             .filter(|now| now.version > queue.version)
             .unwrap_or(queue)
-            .parts()
+            .partition_set()
     }
 
     fn bring_up<'a>(
@@ -75,10 +75,13 @@ impl Source for Current<'_> {
 
 /// A claim in a partition whose leader failed before it responded. The claim may still be applied, so a long poll
 /// continues to wait for its result. Dropping it releases its messages.
-pub(super) type LateClaim<'a> = (PartitionId, BoxFuture<'a, Result<PartClaims, RouteError>>);
+pub(super) type LateClaim<'a> = (
+    PartitionId,
+    BoxFuture<'a, Result<PartitionClaims, RouteError>>,
+);
 
 /// The messages that a receive has claimed in one partition.
-pub(super) type PartClaims = (ReceiveOutcome, ClaimGuard);
+pub(super) type PartitionClaims = (ReceiveOutcome, ClaimGuard);
 
 impl Broker {
     /// Stores messages, and returns when they are on the disks of a majority. For a FIFO queue, each returned position
@@ -103,7 +106,7 @@ impl Broker {
         };
         // Once a partition may have the messages, the send must finish there, even across elections. The proposal's
         // sequence number prevents duplicates within a partition, but not between two. Only later sends fail over.
-        let partition = self.router.part_for_send(&queue.partitions)?;
+        let partition = self.router.partition_for_send(&queue.partitions)?;
         match self
             .on_queue(queue.as_ref(), partition, command::Kind::Send(send))
             .await?
@@ -140,9 +143,9 @@ impl Broker {
     ) -> Result<GuardedReceive, RouteError> {
         if options.attempt.is_some()
             && queue.is_spread_fifo()
-            && let Some((partition, part)) = self.repeat_attempt(queue, &options).await
+            && let Some((partition, claims)) = self.repeat_attempt(queue, &options).await
         {
-            return Ok(GuardedReceive::new(partition, part));
+            return Ok(GuardedReceive::new(partition, claims));
         }
         self.receive_from(&Current(self, queue), options).await
     }
@@ -154,8 +157,10 @@ impl Broker {
         options: ReceiveOptions,
     ) -> Result<GuardedReceive, RouteError> {
         if options.wait_ms == 0 {
-            let (parts, late) = (source.parts(), &mut Vec::new());
-            return self.claim(source, &parts, &options, false, late).await;
+            let (partition_set, late) = (source.partition_set(), &mut Vec::new());
+            return self
+                .claim(source, &partition_set, &options, false, late)
+                .await;
         }
         self.long_poll(source, &options).await
     }
@@ -165,7 +170,7 @@ impl Broker {
     pub(super) async fn claim<'a>(
         &'a self,
         source: &'a dyn Source,
-        parts: &Parts,
+        partition_set: &PartitionSet,
         options: &'a ReceiveOptions,
         skip_empty: bool,
         late: &mut Vec<LateClaim<'a>>,
@@ -173,10 +178,10 @@ impl Broker {
         let mut received = GuardedReceive::default();
         let mut failed = None;
         let mut answered = false;
-        let several = parts.partitions.len() > 1;
-        for partition in self.parts_for_receive(parts) {
+        let several = partition_set.partitions.len() > 1;
+        for partition in self.partitions_for_receive(partition_set) {
             let is_asked = late.iter().any(|(asked, _)| *asked == partition);
-            if is_asked || (skip_empty && !self.may_hold(parts.id, partition)) {
+            if is_asked || (skip_empty && !self.may_hold(partition_set.id, partition)) {
                 answered = true;
                 continue;
             }
@@ -184,7 +189,7 @@ impl Broker {
                 failed = Some(RouteError::Unavailable);
                 continue;
             };
-            let queue = (parts.id, parts.version);
+            let queue = (partition_set.id, partition_set.version);
             let mut claiming: BoxFuture<'a, _> =
                 Box::pin(self.claim_from(source, queue, route.clone(), options));
             let answer = tokio::select! {
@@ -196,9 +201,9 @@ impl Broker {
                 }
             };
             match answer {
-                Ok(part) => {
+                Ok(claims) => {
                     answered = true;
-                    take(&mut received, partition, part);
+                    take(&mut received, partition, claims);
                 }
                 Err(RouteError::Unavailable) => failed = Some(RouteError::Unavailable),
                 Err(error) => return Err(error),
@@ -212,9 +217,9 @@ impl Broker {
         while !answered && !late.is_empty() {
             let (partition, answer) = next_of(late).await;
             match answer {
-                Ok(part) => {
+                Ok(claims) => {
                     answered = true;
-                    take(&mut received, partition, part);
+                    take(&mut received, partition, claims);
                 }
                 Err(error) => failed = Some(error),
             }
@@ -231,7 +236,7 @@ impl Broker {
         (queue, version): (QueueId, u64),
         route: Arc<Route>,
         options: &ReceiveOptions,
-    ) -> Result<PartClaims, RouteError> {
+    ) -> Result<PartitionClaims, RouteError> {
         let command = claim_command(queue, version, options);
         // A repeated receive attempt returns messages in flight, so it is proposed even when nothing is claimable.
         let claims_from = if options.attempt.is_some() {
@@ -269,14 +274,14 @@ impl Broker {
     }
 
     /// The partitions in the order in which a receive tries them. Those that this node leads usually come first.
-    fn parts_for_receive(&self, queue: &Parts) -> Vec<PartitionId> {
-        let mut parts = queue.partitions.clone();
+    fn partitions_for_receive(&self, queue: &PartitionSet) -> Vec<PartitionId> {
+        let mut partitions = queue.partitions.clone();
         let distance = |partition| match self.router.route(partition) {
             Some(route) => u8::from(!self.leads(&route)),
             None => 2,
         };
-        self.state.queues.turns.order(&mut parts, distance);
-        parts
+        self.state.queues.turns.order(&mut partitions, distance);
+        partitions
     }
 
     /// Deletes messages. The results are in the order of the receipts.
@@ -416,7 +421,7 @@ pub(super) fn claim_command(
 /// Waits for the next late claim to complete. It never resolves if there is none.
 pub(super) async fn next_of(
     late: &mut Vec<LateClaim<'_>>,
-) -> (PartitionId, Result<PartClaims, RouteError>) {
+) -> (PartitionId, Result<PartitionClaims, RouteError>) {
     poll_fn(|context| {
         let answers = late
             .iter_mut()
@@ -484,8 +489,8 @@ pub(crate) fn in_order<'a, T: 'a, R: Copy>(
 }
 
 /// Merges the claims of one partition into a result that has no messages yet.
-fn take(result: &mut GuardedReceive, partition: PartitionId, part: PartClaims) {
+fn take(result: &mut GuardedReceive, partition: PartitionId, claims: PartitionClaims) {
     let was_over_limit = result.received.over_limit;
-    *result = GuardedReceive::new(partition, part);
+    *result = GuardedReceive::new(partition, claims);
     result.received.over_limit |= was_over_limit && result.is_empty();
 }

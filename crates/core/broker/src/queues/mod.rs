@@ -26,7 +26,9 @@ use crate::state::State;
 
 pub use guarded_receive::GuardedReceive;
 pub(crate) use messages::{Source, by_partition, in_order};
-pub use peek::{DeadLetters, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage, QueuePart};
+pub use peek::{
+    DeadLetters, MessageState, PEEKED_MAX, PartitionStats, Peek, PeekedMessage, QueuePartition,
+};
 
 /// Registers the handlers of peer requests, and runs move tasks for each local replica.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {

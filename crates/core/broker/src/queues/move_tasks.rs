@@ -75,7 +75,7 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
         .copied()
         .unwrap_or(0);
     let mut reported = Instant::now();
-    let mut pace = Rate::new(task.rate_max, source_parts(broker, &task));
+    let mut pace = Rate::new(task.rate_max, source_partition_count(broker, &task));
     while group.is_leader() {
         let Some(current) = broker.move_task(task.task) else {
             return;
@@ -118,7 +118,7 @@ enum Step {
     Failed(String),
 }
 
-fn source_parts(broker: &Broker, task: &MoveTaskRow) -> usize {
+fn source_partition_count(broker: &Broker, task: &MoveTaskRow) -> usize {
     broker
         .queue(QueueId(task.source))
         .map_or(1, |queue| queue.partitions.len().max(1))
@@ -205,8 +205,8 @@ struct Rate {
 }
 
 impl Rate {
-    fn new(rate_max: u32, parts: usize) -> Self {
-        let per_second = (rate_max > 0).then(|| f64::from(rate_max) / parts as f64);
+    fn new(rate_max: u32, partition_count: usize) -> Self {
+        let per_second = (rate_max > 0).then(|| f64::from(rate_max) / partition_count as f64);
         Self {
             per_second,
             start: Instant::now(),

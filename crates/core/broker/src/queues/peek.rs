@@ -28,20 +28,20 @@ const PEEKED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The share of a queue that one partition stores.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QueuePart {
+pub struct QueuePartition {
     /// The partition.
     pub partition: PartitionId,
     /// The partition's leader, as far as this node knows.
     pub leader: Option<NodeId>,
     /// The leader's statistics, or `None` if it did not respond.
-    pub holds: Option<PartHolds>,
+    pub stats: Option<PartitionStats>,
     /// For a delivery queue, the last failed delivery under the current leader.
     pub failure: Option<DeliveryFailure>,
 }
 
 /// The statistics of a queue partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PartHolds {
+pub struct PartitionStats {
     /// The number of stored messages.
     pub counts: QueueCounts,
     /// The number of messages ever accepted. The difference between two calls gives the send rate and, with `counts`,
@@ -124,7 +124,10 @@ impl PeekedMessage {
 impl Broker {
     /// The statistics of each partition of these queues. Waits up to the request timeout for an unresponsive leader.
     #[boxed]
-    pub async fn look_at_queues(&self, queues: &[Arc<Queue>]) -> BTreeMap<QueueId, Vec<QueuePart>> {
+    pub async fn look_at_queues(
+        &self,
+        queues: &[Arc<Queue>],
+    ) -> BTreeMap<QueueId, Vec<QueuePartition>> {
         let mut by_partition: BTreeMap<PartitionId, Vec<u64>> = BTreeMap::new();
         for queue in queues {
             for partition in &queue.partitions {
@@ -141,22 +144,25 @@ impl Broker {
                     .await;
                 (partition, request.queues, reply.ok())
             });
-        let mut found: BTreeMap<QueueId, Vec<QueuePart>> = BTreeMap::new();
+        let mut found: BTreeMap<QueueId, Vec<QueuePartition>> = BTreeMap::new();
         for (partition, queues, reply) in futures::future::join_all(asked).await {
             let leader = self
                 .router
                 .route(partition)
                 .and_then(|route| route.leader());
             for (place, queue) in queues.into_iter().enumerate() {
-                let part = reply.as_ref().and_then(|reply| reply.parts.get(place));
-                found.entry(QueueId(queue)).or_default().push(QueuePart {
-                    partition,
-                    leader,
-                    holds: part.map(PartHolds::from_reply),
-                    failure: part
-                        .and_then(|part| part.failure.as_ref())
-                        .map(DeliveryFailure::from_reply),
-                });
+                let stats = reply.as_ref().and_then(|reply| reply.partitions.get(place));
+                found
+                    .entry(QueueId(queue))
+                    .or_default()
+                    .push(QueuePartition {
+                        partition,
+                        leader,
+                        stats: stats.map(PartitionStats::from_reply),
+                        failure: stats
+                            .and_then(|stats| stats.failure.as_ref())
+                            .map(DeliveryFailure::from_reply),
+                    });
             }
         }
         found
@@ -222,7 +228,7 @@ impl Broker {
     /// # Errors
     /// The partition's leader is unavailable.
     #[boxed]
-    pub async fn scan_part(
+    pub async fn scan_partition(
         &self,
         queue: &Queue,
         selection: Selection,
@@ -287,16 +293,16 @@ impl Broker {
     }
 }
 
-impl PartHolds {
-    fn from_reply(part: &proto::PartLook) -> Self {
+impl PartitionStats {
+    fn from_reply(stats: &proto::PartLook) -> Self {
         Self {
             counts: QueueCounts {
-                ready: part.ready,
-                in_flight: part.in_flight,
-                delayed: part.delayed,
+                ready: stats.ready,
+                in_flight: stats.in_flight,
+                delayed: stats.delayed,
             },
-            taken: part.taken,
-            oldest_age_ms: part.oldest_age_ms,
+            taken: stats.taken,
+            oldest_age_ms: stats.oldest_age_ms,
         }
     }
 }
@@ -417,7 +423,7 @@ pub(super) async fn answer_look(
         })
     });
     let reply = proto::LookReply {
-        parts: looks.collect(),
+        partitions: looks.collect(),
     };
     Ok(reply.encode_to_vec().into())
 }

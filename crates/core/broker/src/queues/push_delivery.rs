@@ -10,20 +10,20 @@ use levada_types::{PartitionId, QueueId, Receipt, Timestamp, boxed};
 
 use super::messages::Source;
 use crate::broker::Broker;
-use crate::model::{Parts, Queue, ReceiveOptions, Received};
+use crate::model::{PartitionSet, Queue, ReceiveOptions, Received};
 use crate::state::queues::delivery_failures::DeliveryFailure;
 
 /// A message source that is restricted to one partition of a queue.
-struct Part<'a> {
+struct SinglePartition<'a> {
     queue: &'a Queue,
     partition: PartitionId,
 }
 
-impl Source for Part<'_> {
-    fn parts(&self) -> Parts {
-        Parts {
+impl Source for SinglePartition<'_> {
+    fn partition_set(&self) -> PartitionSet {
+        PartitionSet {
             partitions: vec![self.partition],
-            ..self.queue.parts()
+            ..self.queue.partition_set()
         }
     }
 
@@ -41,30 +41,30 @@ impl Broker {
     /// partitions. Each is reported once, so the caller must drain it. Only one task may call this.
     #[boxed]
     pub async fn next_deliveries(&self) -> Vec<(Arc<Queue>, PartitionId)> {
-        let ready_parts = &self.state.queues.ready;
+        let ready_partitions = &self.state.queues.ready;
         loop {
-            let ready = std::mem::take(&mut *ready_parts.lock());
+            let ready = std::mem::take(&mut *ready_partitions.lock());
             let is_unknown = |(queue, _): &(QueueId, PartitionId)| self.queue(*queue).is_none();
             if ready.iter().any(is_unknown) && self.router.catch_up_catalog().await.is_err() {
                 // The catalog has no leader, so requeue the partitions.
-                ready_parts.lock().extend(ready);
+                ready_partitions.lock().extend(ready);
                 continue;
             }
-            let parts: Vec<_> = ready
+            let partitions: Vec<_> = ready
                 .into_iter()
-                .filter(|(_, partition)| self.leads_part(*partition))
+                .filter(|(_, partition)| self.is_leader_of(*partition))
                 .filter_map(|(queue, partition)| Some((self.queue(queue)?, partition)))
                 .filter(|(queue, _)| queue.subscription.is_some())
                 .collect();
-            if !parts.is_empty() {
-                return parts;
+            if !partitions.is_empty() {
+                return partitions;
             }
-            ready_parts.notify.notified().await;
+            ready_partitions.notify.notified().await;
         }
     }
 
     /// Whether this node leads a partition.
-    pub fn leads_part(&self, partition: PartitionId) -> bool {
+    pub fn is_leader_of(&self, partition: PartitionId) -> bool {
         self.router.led_by_watch(partition).is_some()
     }
 
@@ -77,7 +77,7 @@ impl Broker {
     #[boxed]
     pub async fn until_leading(&self, partition: PartitionId) {
         let mut led = self.router.led_changes();
-        while !self.leads_part(partition) && led.changed().await.is_ok() {}
+        while !self.is_leader_of(partition) && led.changed().await.is_ok() {}
     }
 
     /// Whether this node leads the partition and the queue has a claimable message there.
@@ -89,14 +89,14 @@ impl Broker {
 
     /// Like [`Self::receive`], from one partition of a queue.
     #[boxed]
-    pub async fn receive_from_part(
+    pub async fn receive_from_partition(
         &self,
         queue: &Queue,
         partition: PartitionId,
         options: ReceiveOptions,
     ) -> Result<Received, RouteError> {
         let guarded = self
-            .receive_from(&Part { queue, partition }, options)
+            .receive_from(&SinglePartition { queue, partition }, options)
             .await?;
         Ok(guarded.hand_over().await)
     }

@@ -14,7 +14,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::broker::Broker;
-use crate::model::Parts;
+use crate::model::PartitionSet;
 
 /// Maximum number of queue partitions that are watched on other nodes. Further polls are rejected.
 const WATCHED_MAX: usize = 8_192;
@@ -29,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Broker {
     /// Watches the partitions of a queue that have no local replica. The caller must have parked its poll already.
-    pub(super) fn watch_remote_parts(&self, queue: &Parts) -> Result<(), RouteError> {
+    pub(super) fn watch_remote_partitions(&self, queue: &PartitionSet) -> Result<(), RouteError> {
         for partition in &queue.partitions {
             let Some(route) = self
                 .router

@@ -16,7 +16,7 @@ use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::messages::{PartClaims, by_partition};
+use super::messages::{PartitionClaims, by_partition};
 use crate::broker::Broker;
 use crate::model::{Queue, ReceiveOptions};
 
@@ -61,7 +61,9 @@ impl Broker {
         }
         if in_sequence || routed.len() == 1 {
             for (index, (partition, message)) in routed.into_iter().enumerate() {
-                let sent = self.send_to_part(queue, partition, vec![message]).await;
+                let sent = self
+                    .send_to_partition(queue, partition, vec![message])
+                    .await;
                 record(&mut results, &[index], sent);
                 if results[index].is_err() {
                     break;
@@ -69,10 +71,13 @@ impl Broker {
             }
             return results;
         }
-        let parts = by_partition(routed.into_iter()).into_iter();
-        let sends = parts.map(|(partition, entries)| async move {
+        let batches = by_partition(routed.into_iter()).into_iter();
+        let sends = batches.map(|(partition, entries)| async move {
             let (indexes, messages): (Vec<usize>, Vec<NewMessage>) = entries.into_iter().unzip();
-            (indexes, self.send_to_part(queue, partition, messages).await)
+            (
+                indexes,
+                self.send_to_partition(queue, partition, messages).await,
+            )
         });
         for (indexes, sent) in join_all(sends).await {
             record(&mut results, &indexes, sent);
@@ -80,7 +85,7 @@ impl Broker {
         results
     }
 
-    async fn send_to_part(
+    async fn send_to_partition(
         &self,
         queue: &Queue,
         partition: PartitionId,
@@ -90,7 +95,7 @@ impl Broker {
         // This node's settings may be stale. The partition rejects token 0 if deduplication has become queue-wide.
         if queue.settings.deduplicate_by_group
             && let Stored::All(sent) = self
-                .store_in_part(queue, partition, messages.clone(), 0)
+                .store_in_partition(queue, partition, messages.clone(), 0)
                 .await?
         {
             return Ok(sent);
@@ -114,7 +119,7 @@ impl Broker {
             // Any token is safe. The time is likely to exceed the fences of earlier sends.
             let token = self.now_ms().max(fence.saturating_add(1));
             let duplicates = self
-                .fence_other_parts(queue, partition, messages, token)
+                .fence_other_partitions(queue, partition, messages, token)
                 .await?;
             let new: Vec<NewMessage> = messages
                 .iter()
@@ -122,7 +127,10 @@ impl Broker {
                 .filter(|(_, duplicate)| duplicate.is_none())
                 .map(|(message, _)| message.clone())
                 .collect();
-            match self.store_in_part(queue, partition, new, token).await? {
+            match self
+                .store_in_partition(queue, partition, new, token)
+                .await?
+            {
                 Stored::All(sent) => {
                     let mut sent = sent.into_iter();
                     let all = duplicates
@@ -140,7 +148,7 @@ impl Broker {
 
     /// Returns, for each message, the original that another partition has. Afterwards, those partitions accept the
     /// remaining IDs only with a higher token.
-    async fn fence_other_parts(
+    async fn fence_other_partitions(
         &self,
         queue: &Queue,
         own: PartitionId,
@@ -172,7 +180,7 @@ impl Broker {
         Ok(duplicates)
     }
 
-    async fn store_in_part(
+    async fn store_in_partition(
         &self,
         queue: &Queue,
         partition: PartitionId,
@@ -202,7 +210,7 @@ impl Broker {
         &self,
         queue: &Queue,
         options: &ReceiveOptions,
-    ) -> Option<(PartitionId, PartClaims)> {
+    ) -> Option<(PartitionId, PartitionClaims)> {
         // A receive of zero messages repeats a known attempt, and otherwise claims nothing.
         let options = &ReceiveOptions {
             messages_max: 0,
@@ -213,8 +221,8 @@ impl Broker {
             lookups.push(async move {
                 let route = self.router.route(partition)?;
                 let lookup = self.claim_from(queue, (queue.id, queue.version), route, options);
-                let part = timeout(ATTEMPT_LOOKUP_TIMEOUT, lookup).await.ok()?.ok()?;
-                (!part.0.claimed.is_empty()).then_some((partition, part))
+                let claims = timeout(ATTEMPT_LOOKUP_TIMEOUT, lookup).await.ok()?.ok()?;
+                (!claims.0.claimed.is_empty()).then_some((partition, claims))
             });
         }
         while let Some(repeated) = lookups.next().await {

@@ -12,8 +12,8 @@ use crate::model::Queue;
 
 impl Broker {
     /// The bytes that a queue stores in these partitions, if local replicas have all those messages in memory.
-    pub fn resident_bytes(&self, queue: QueueId, parts: &[PartitionId]) -> Option<usize> {
-        let of_part = |partition: &PartitionId| {
+    pub fn resident_bytes(&self, queue: QueueId, partitions: &[PartitionId]) -> Option<usize> {
+        let partition_bytes = |partition: &PartitionId| {
             let route = self.router.route(*partition)?;
             route.serving_group()?.read(|state| {
                 state.queue_footprint(queue).map_or(Some(0), |log| {
@@ -21,7 +21,7 @@ impl Broker {
                 })
             })
         };
-        parts.iter().map(of_part).sum()
+        partitions.iter().map(partition_bytes).sum()
     }
 
     /// Waits up to `wait` for a claimable message. `was_empty` means that the caller has just found none, so a
@@ -39,8 +39,8 @@ impl Broker {
         let deadline = Instant::now() + wait;
         let parked = self.router.waiters().park(queue.id);
         loop {
-            let parts = Current(self, queue).parts();
-            self.watch_remote_parts(&parts)?;
+            let partition_set = Current(self, queue).partition_set();
+            self.watch_remote_partitions(&partition_set)?;
             // Enabled before the check, so that a wake-up in between is not missed.
             let mut notified = std::pin::pin!(parked.notify.notified());
             notified.as_mut().enable();
@@ -51,7 +51,7 @@ impl Broker {
                     .is_some_and(|r| r.serving_group().is_some());
                 (has_copy || !was_empty) && self.may_hold(queue.id, partition)
             };
-            if parts.partitions.iter().copied().any(is_here) {
+            if partition_set.partitions.iter().copied().any(is_here) {
                 return Ok(());
             }
             // A partition without a local replica cannot be checked, so the wake-up must be trusted.
@@ -61,7 +61,7 @@ impl Broker {
                     .is_none_or(|r| r.serving_group().is_none())
             };
             let heard = tokio::time::timeout_at(deadline, notified).await.is_ok();
-            if !heard || parts.partitions.iter().copied().any(is_remote) {
+            if !heard || partition_set.partitions.iter().copied().any(is_remote) {
                 return Ok(());
             }
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_engine::GROWTH_FORMAT;
-use levada_engine::proto::{AddParts, catalog};
+use levada_engine::proto::{AddPartitions, catalog};
 use levada_replica::Group;
 use levada_types::QueueId;
 
@@ -22,9 +22,9 @@ const BUSY_MESSAGES: u64 = 500;
 const MESSAGE_BYTES_MIN: u64 = 16;
 /// Leadership moves, so one node can come to lead several partitions of a resource. This limits how many are added to
 /// compensate.
-const PARTS_PER_NODE_MAX: usize = 2;
+const PARTITIONS_PER_NODE_MAX: usize = 2;
 /// Maximum number of partitions of a resource, because a receive from an empty queue queries each of them.
-const PARTS_MAX: usize = 64;
+const PARTITIONS_MAX: usize = 64;
 
 /// Runs as long as the node has its replica of the partition.
 pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
@@ -57,26 +57,26 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
 /// Adds partitions to a resource. A failed attempt is repeated after the next busy window.
 async fn grow(broker: &Broker, id: QueueId) {
     let router = &broker.router;
-    let Some(parts) = router
+    let Some(current) = router
         .catalog()
-        .read(|catalog| catalog.growable_parts(id).map(<[u32]>::to_vec))
+        .read(|catalog| catalog.growable_partitions(id).map(<[u32]>::to_vec))
     else {
         return;
     };
-    let mut partitions = router.missing_parts(&parts);
-    let max = PARTS_MAX.min(router.members().count() * PARTS_PER_NODE_MAX);
-    partitions.truncate(max.saturating_sub(parts.len()));
+    let mut partitions = router.partitions_to_add(&current);
+    let max = PARTITIONS_MAX.min(router.members().count() * PARTITIONS_PER_NODE_MAX);
+    partitions.truncate(max.saturating_sub(current.len()));
     if partitions.is_empty() {
         return;
     }
-    let total = parts.len() + partitions.len();
-    let command = AddParts {
+    let total = current.len() + partitions.len();
+    let command = AddPartitions {
         id: id.0,
         partitions,
-        if_parts: parts.len() as u32,
+        if_partition_count: current.len() as u32,
     };
     match broker
-        .update_catalog(catalog::Kind::AddParts(command))
+        .update_catalog(catalog::Kind::AddPartitions(command))
         .await
     {
         Ok(Ok(())) => {

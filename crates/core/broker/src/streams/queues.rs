@@ -13,7 +13,7 @@ use levada_types::limits::RECORDS_BYTES_MAX;
 use levada_types::{AccountId, PartitionId, QueueId, Region, boxed};
 
 use crate::broker::Broker;
-use crate::model::{Parts, ReceiveOptions, ReceivedMessage, Stream};
+use crate::model::{PartitionSet, ReceiveOptions, ReceivedMessage, Stream};
 use crate::queues::{GuardedReceive, Source, by_partition, in_order};
 
 /// A queue and the stream that it consumes.
@@ -79,10 +79,10 @@ struct Receiving<'a> {
 }
 
 impl Source for Receiving<'_> {
-    fn parts(&self) -> Parts {
+    fn partition_set(&self) -> PartitionSet {
         let now = self.broker.stream_queue(self.queue.row().queue);
         let stream = now.as_ref().map_or(&self.queue.stream, |now| &now.stream);
-        parts_of(stream, self.id)
+        partition_set_of(stream, self.id)
     }
 
     fn bring_up<'a>(
@@ -334,7 +334,7 @@ impl Broker {
 }
 
 /// The distinct partitions of the stream's shards, those of the oldest shards first.
-fn parts_of(stream: &Stream, id: QueueId) -> Parts {
+fn partition_set_of(stream: &Stream, id: QueueId) -> PartitionSet {
     let mut partitions: Vec<PartitionId> = Vec::new();
     for shard in stream.shards() {
         let partition = PartitionId(shard.partition);
@@ -342,7 +342,7 @@ fn parts_of(stream: &Stream, id: QueueId) -> Parts {
             partitions.push(partition);
         }
     }
-    Parts {
+    PartitionSet {
         id,
         version: 0,
         partitions,

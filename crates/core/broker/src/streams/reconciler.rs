@@ -31,7 +31,7 @@ pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
     let (mut feed, mut pause) = (broker.catalog_feed(), LOOK_EVERY);
     let mut watch = Watch::new(on_demand_window);
     loop {
-        let due_in = if broker.leads_part(PartitionId::CATALOG) {
+        let due_in = if broker.is_leader_of(PartitionId::CATALOG) {
             watch.due_in()
         } else {
             LOOK_EVERY
@@ -41,7 +41,7 @@ pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
         if changes == Changes::All {
             pause = LOOK_EVERY;
         }
-        if broker.leads_part(PartitionId::CATALOG) {
+        if broker.is_leader_of(PartitionId::CATALOG) {
             for row in unfinished(&router, &changes) {
                 if let Err(error) = step(&finisher, row).await {
                     tracing::warn!(%error, "a step of a stream update failed; will retry");

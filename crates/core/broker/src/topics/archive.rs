@@ -154,18 +154,18 @@ impl Broker {
     /// overwritten; its destinations come from [`Broker::replay_destination`].
     #[boxed]
     pub async fn replay(&self, topic: &Topic, step: Replay) -> Result<ReplayOutcome, RouteError> {
-        let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
+        let partition = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
         let step = Replay {
             topic: topic.row.topic,
             ..step
         };
         for _ in 0..3 {
             let kind = command::Kind::Replay(step.clone());
-            let (answer, _) = self.router.write(part, kind).await?;
+            let (answer, _) = self.router.write(partition, kind).await?;
             match answer.kind {
                 Some(outcome::Kind::Replay(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(m)) if !m.dropped => {
-                    self.bring_up_topic(topic.row.topic, part).await?;
+                    self.bring_up_topic(topic.row.topic, partition).await?;
                 }
                 Some(outcome::Kind::Misconfigured(_)) => return Err(RouteError::NoSuchTopic),
                 _ => break,
@@ -177,10 +177,10 @@ impl Broker {
 
 /// Presents the archive as a readable shard. Only a FIFO topic has an archive, and it has a single partition.
 fn as_shard(topic: &Topic) -> Result<ShardRow, RouteError> {
-    let part = topic.partitions().first().ok_or(RouteError::Unavailable)?;
+    let partition = topic.partitions().first().ok_or(RouteError::Unavailable)?;
     Ok(ShardRow {
         log: topic.row.topic,
-        partition: part.0,
+        partition: partition.0,
         ..ShardRow::default()
     })
 }

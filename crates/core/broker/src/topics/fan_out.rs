@@ -82,8 +82,8 @@ impl Broker {
         {
             return Ok(published);
         }
-        let part = self.router.part_for_send(topic.partitions())?;
-        self.publish_atomically(topic, part, messages, through)
+        let partition = self.router.partition_for_send(topic.partitions())?;
+        self.publish_atomically(topic, partition, messages, through)
             .await
     }
 
@@ -94,7 +94,7 @@ impl Broker {
             .router
             .hosted()
             .iter()
-            .filter(|group| self.leads_part(group.id()))
+            .filter(|group| self.is_leader_of(group.id()))
         {
             group.read(|state| {
                 pending.extend(

@@ -40,8 +40,8 @@ impl Broker {
         // configured when that leader sees the change in the catalog, or by the first publish that finds it out of
         // date.
         let config = topic_config_of(&topic.row);
-        let parts = topic.partitions.iter();
-        join_all(parts.map(|partition| self.configure_topic(*partition, config))).await;
+        let partitions = topic.partitions.iter();
+        join_all(partitions.map(|partition| self.configure_topic(*partition, config))).await;
         Ok(Ok(topic))
     }
 
@@ -51,7 +51,7 @@ impl Broker {
         let version = row.version;
         let changed = self.write_topic(row, version).await?;
         if let Ok(topic) = &changed {
-            self.configure_topic_parts(topic.row.topic).await?;
+            self.configure_topic_partitions(topic.row.topic).await?;
         }
         Ok(changed)
     }
@@ -151,7 +151,7 @@ impl Broker {
         };
         let SubscriptionOutcome { row, existed } = outcome;
         let row = row.ok_or(RouteError::Unavailable)?;
-        self.configure_topic_parts(row.topic).await?;
+        self.configure_topic_partitions(row.topic).await?;
         Ok(Ok(Subscribed { row, existed }))
     }
 
@@ -168,7 +168,7 @@ impl Broker {
         let kind = catalog::Kind::DropSubscription(drop);
         let dropped = self.update_catalog(kind).await?;
         if dropped.is_ok() {
-            match self.configure_topic_parts(topic).await {
+            match self.configure_topic_partitions(topic).await {
                 // The topic was deleted, too.
                 Ok(()) | Err(RouteError::NoSuchTopic) => {}
                 Err(error) => return Err(error),
@@ -178,14 +178,14 @@ impl Broker {
     }
 
     /// Configures every partition of a topic from the local catalog.
-    pub(super) async fn configure_topic_parts(&self, topic: u64) -> Result<(), RouteError> {
+    pub(super) async fn configure_topic_partitions(&self, topic: u64) -> Result<(), RouteError> {
         let found = self.router.catalog().read(|catalog| {
             let row = catalog.topic(topic)?;
             Some((topic_config_of(row), row.partitions.clone()))
         });
         let (config, partitions) = found.ok_or(RouteError::NoSuchTopic)?;
-        let parts = partitions.into_iter().map(PartitionId);
-        try_join_all(parts.map(|partition| self.configure_topic(partition, config))).await?;
+        let ids = partitions.into_iter().map(PartitionId);
+        try_join_all(ids.map(|partition| self.configure_topic(partition, config))).await?;
         Ok(())
     }
 

@@ -95,18 +95,18 @@ impl Broker {
         messages: &[Outgoing],
     ) -> Result<Vec<Published>, PublishError> {
         // Once a partition may have the messages, the publish must finish there, like a send.
-        let part = self.router.part_for_send(topic.partitions())?;
+        let partition = self.router.partition_for_send(topic.partitions())?;
         if needs_chunks(topic, messages) {
-            return Box::pin(self.publish_in_chunks(topic, part, messages)).await;
+            return Box::pin(self.publish_in_chunks(topic, partition, messages)).await;
         }
-        self.publish_atomically(topic, part, messages, 0).await
+        self.publish_atomically(topic, partition, messages, 0).await
     }
 
     /// Commits one command for each chunk of a message's destinations. The first command validates the topic's version.
     async fn publish_in_chunks(
         &self,
         topic: &Topic,
-        part: PartitionId,
+        partition: PartitionId,
         messages: &[Outgoing],
     ) -> Result<Vec<Published>, PublishError> {
         let mut results = Vec::with_capacity(messages.len());
@@ -124,9 +124,9 @@ impl Broker {
                     ..*message
                 }];
                 let published = if results.is_empty() {
-                    self.publish_atomically(topic, part, &chunk, 0).await?
+                    self.publish_atomically(topic, partition, &chunk, 0).await?
                 } else {
-                    self.publish_later_chunk(topic.row.topic, part, &chunk)
+                    self.publish_later_chunk(topic.row.topic, partition, &chunk)
                         .await?
                 };
                 if start == 0 {
@@ -141,13 +141,13 @@ impl Broker {
     async fn publish_later_chunk(
         &self,
         topic: u64,
-        part: PartitionId,
+        partition: PartitionId,
         chunk: &[Outgoing],
     ) -> Result<Vec<Published>, PublishError> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
             let latest = self.topic(topic).ok_or(RouteError::NoSuchTopic)?;
-            match self.publish_atomically(&latest, part, chunk, 0).await {
+            match self.publish_atomically(&latest, partition, chunk, 0).await {
                 Err(PublishError::Stale) => {}
                 Err(PublishError::Full) => tokio::time::sleep(CHUNK_RETRY_PAUSE).await,
                 result => return result,
@@ -159,16 +159,16 @@ impl Broker {
     pub(super) async fn publish_atomically(
         &self,
         topic: &Topic,
-        part: PartitionId,
+        partition: PartitionId,
         messages: &[Outgoing],
         fan_out_through: u64,
     ) -> Result<Vec<Published>, PublishError> {
-        let publish = self.publish_command(topic, part, messages, fan_out_through);
+        let publish = self.publish_command(topic, partition, messages, fan_out_through);
         let command = EncodedCommand::from(command::Kind::Publish(publish));
         if command.size() > COMMAND_BYTES_MAX {
             return Err(PublishError::TooLarge);
         }
-        let done = self.publish_at(topic.row.topic, part, command).await?;
+        let done = self.publish_at(topic.row.topic, partition, command).await?;
         match done.status() {
             PublishStatus::Done => Ok(done.published),
             PublishStatus::Full => Err(PublishError::Full),
@@ -208,15 +208,18 @@ impl Broker {
     ) -> Result<Option<Vec<Published>>, RouteError> {
         let messages = std::slice::from_ref(message);
         // Every node must use the same partition, because that partition deduplicates the message.
-        let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
-        self.router.check_capacity(part)?;
-        let route = self.router.route(part).ok_or(RouteError::Unavailable)?;
+        let partition = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
+        self.router.check_capacity(partition)?;
+        let route = self
+            .router
+            .route(partition)
+            .ok_or(RouteError::Unavailable)?;
         let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
         // A rejection is cached like a success, so each attempt needs a separate sequence number.
         for attempt in 1..=ATTEMPTS_MAX as u64 {
             let kind = command::Kind::Publish(self.publish_command(
                 topic,
-                part,
+                partition,
                 messages,
                 fan_out_through,
             ));
@@ -226,7 +229,7 @@ impl Broker {
                     return Ok(Some(done.published));
                 }
                 Some(outcome::Kind::Misconfigured(_)) => {
-                    self.bring_up_topic(topic.row.topic, part).await?
+                    self.bring_up_topic(topic.row.topic, partition).await?
                 }
                 _ => {}
             }
@@ -237,7 +240,7 @@ impl Broker {
     fn publish_command(
         &self,
         topic: &Topic,
-        part: PartitionId,
+        partition: PartitionId,
         messages: &[Outgoing],
         fan_out_through: u64,
     ) -> Publish {
@@ -246,7 +249,7 @@ impl Broker {
             version: topic.row.version,
             messages: messages
                 .iter()
-                .map(|message| self.published_message(part, message))
+                .map(|message| self.published_message(partition, message))
                 .collect(),
             fan_out_through,
         }
@@ -254,10 +257,10 @@ impl Broker {
 
     pub(super) fn published_message(
         &self,
-        part: PartitionId,
+        partition: PartitionId,
         message: &Outgoing,
     ) -> PublishedMessage {
-        let mut distance = self.distance_from(part);
+        let mut distance = self.distance_from(partition);
         PublishedMessage {
             message_id: Bytes::copy_from_slice(&message.message_id),
             group: message.group.clone(),
@@ -277,15 +280,15 @@ impl Broker {
     pub(super) async fn publish_at(
         &self,
         topic: u64,
-        part: PartitionId,
+        partition: PartitionId,
         command: EncodedCommand,
     ) -> Result<PublishOutcome, RouteError> {
         for _ in 0..ATTEMPTS_MAX {
-            let (answer, _) = self.router.write(part, command.clone()).await?;
+            let (answer, _) = self.router.write(partition, command.clone()).await?;
             match answer.kind {
                 Some(outcome::Kind::Publish(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(Misconfigured { dropped: false, .. })) => {
-                    self.bring_up_topic(topic, part).await?;
+                    self.bring_up_topic(topic, partition).await?;
                 }
                 Some(outcome::Kind::Misconfigured(_)) => return Err(RouteError::NoSuchTopic),
                 _ => break,
@@ -298,7 +301,7 @@ impl Broker {
     pub(super) async fn bring_up_topic(
         &self,
         topic: u64,
-        part: PartitionId,
+        partition: PartitionId,
     ) -> Result<(), RouteError> {
         let copy = self.router.catalog();
         let config = || copy.read(|catalog| catalog.topic(topic).map(topic_config_of));
@@ -306,7 +309,7 @@ impl Broker {
             self.router.catch_up_catalog().await?;
         }
         let config = config().ok_or(RouteError::NoSuchTopic)?;
-        self.configure_topic(part, config).await
+        self.configure_topic(partition, config).await
     }
 
     /// The destination of a replayed message, or `None` if its queue has no partitions.
@@ -325,12 +328,16 @@ impl Broker {
 
     /// Ranks partitions as destinations of `source`: itself, those with the same leader, other available ones, and the rest.
     fn distance_from(&self, source: PartitionId) -> impl FnMut(PartitionId) -> u8 {
-        let leader_of = |part| self.router.route(part).and_then(|route| route.leader());
+        let leader_of = |partition| {
+            self.router
+                .route(partition)
+                .and_then(|route| route.leader())
+        };
         let mut known = BTreeMap::from([(source, 0)]);
-        move |part| {
-            *known.entry(part).or_insert_with(|| {
-                if self.router.accepts_messages(part) {
-                    1 + u8::from(leader_of(part) != leader_of(source))
+        move |partition| {
+            *known.entry(partition).or_insert_with(|| {
+                if self.router.accepts_messages(partition) {
+                    1 + u8::from(leader_of(partition) != leader_of(source))
                 } else {
                     3
                 }
@@ -349,7 +356,10 @@ fn resolve(
     let partition = match to.queue.partitions[..] {
         _ if to.queue.settings.fifo => to.queue.partition_for(group, 0),
         [only] => Some(only),
-        ref parts => parts.iter().copied().min_by_key(|part| distance(*part)),
+        ref partitions => partitions
+            .iter()
+            .copied()
+            .min_by_key(|candidate| distance(*candidate)),
     };
     Some(proto::Destination {
         queue: to.queue.id.0,

@@ -27,7 +27,7 @@ pub struct Opened {
     pub seen: Seen,
 }
 
-/// Rows followed by blocks, encoded as a `SnapshotPart`.
+/// Rows followed by blocks, encoded as a `SnapshotChunk`.
 #[derive(Clone, Debug)]
 pub struct Chunk(pub Bytes);
 

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use levada_replica::proto::SnapshotPart;
+use levada_replica::proto::SnapshotChunk;
 use levada_storage::{Seal, WrappedKey, private};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
@@ -250,8 +250,8 @@ impl Framer {
     }
 
     /// Encodes a chunk from the node. Returns the frame's header and body.
-    pub fn frame(&mut self, part: Bytes) -> Result<([u8; 8], Bytes), BackupError> {
-        let read = SnapshotPart::decode(part.clone()).map_err(|e| {
+    pub fn frame(&mut self, chunk: Bytes) -> Result<([u8; 8], Bytes), BackupError> {
+        let read = SnapshotChunk::decode(chunk.clone()).map_err(|e| {
             BackupError::Failed(format!("failed to decode backup data from the node: {e}"))
         })?;
         if read.rows.is_empty() && read.blocks.is_empty() {
@@ -259,27 +259,27 @@ impl Framer {
                 "the node returned an empty backup chunk".into(),
             ));
         }
-        let part = match &self.seal {
-            Some(seal) => seal.seal(&place(&self.summary), &part),
-            None => part,
+        let chunk = match &self.seal {
+            Some(seal) => seal.seal(&place(&self.summary), &chunk),
+            None => chunk,
         };
-        let length = u32::try_from(part.len()).map_err(|_| {
+        let length = u32::try_from(chunk.len()).map_err(|_| {
             BackupError::Failed("the node returned a backup chunk that is too large".into())
         })?;
         let mut header = [0; 8];
         header[..4].copy_from_slice(&length.to_le_bytes());
-        header[4..].copy_from_slice(&crc32c::crc32c(&part).to_le_bytes());
+        header[4..].copy_from_slice(&crc32c::crc32c(&chunk).to_le_bytes());
         let summary = &mut self.summary;
         summary.rows += read.rows.len();
         summary.blocks += read.blocks.len();
         read.blocks
             .iter()
             .for_each(|block| summary.gaps.record(block));
-        for piece in [&header[..], &part] {
+        for piece in [&header[..], &chunk] {
             summary.bytes += piece.len() as u64;
             summary.crc32c = crc32c::crc32c_append(summary.crc32c, piece);
         }
-        Ok((header, part))
+        Ok((header, chunk))
     }
 
     /// The summary of all chunks so far.
@@ -323,11 +323,11 @@ impl PartitionWriter {
     }
 
     /// Appends a chunk from the node.
-    pub fn add(&mut self, part: Bytes) -> Result<(), BackupError> {
-        let (header, part) = self.framer.frame(part)?;
+    pub fn add(&mut self, chunk: Bytes) -> Result<(), BackupError> {
+        let (header, chunk) = self.framer.frame(chunk)?;
         let written = self.file.write_all(&header);
         written
-            .and_then(|()| self.file.write_all(&part))
+            .and_then(|()| self.file.write_all(&chunk))
             .map_err(BackupError::io(&self.path))
     }
 
@@ -386,7 +386,7 @@ impl PartitionReader {
     }
 
     /// The next chunk; `None` at the end of an intact file.
-    pub(super) fn next(&mut self) -> Result<Option<SnapshotPart>, BackupError> {
+    pub(super) fn next(&mut self) -> Result<Option<SnapshotChunk>, BackupError> {
         if self.found.bytes >= self.expected.bytes {
             if self.found == self.expected {
                 return Ok(None);
@@ -401,20 +401,20 @@ impl PartitionReader {
         if length > FRAME_BYTES_MAX {
             return Err(self.damaged("a chunk exceeds the maximum size"));
         }
-        let part = self.take(length)?;
-        if crc32c::crc32c(&part) != number(crc) {
+        let chunk = self.take(length)?;
+        if crc32c::crc32c(&chunk) != number(crc) {
             return Err(self.damaged("checksum mismatch"));
         }
-        let part = match &self.seal {
+        let chunk = match &self.seal {
             Some(seal) => seal
-                .open(&place, &part)
+                .open(&place, &chunk)
                 .map_err(|e| self.damaged(&e.to_string()))?,
-            None => part,
+            None => chunk,
         };
-        let part = SnapshotPart::decode(part).map_err(|e| self.damaged(&e.to_string()))?;
-        self.found.rows += part.rows.len();
-        self.found.blocks += part.blocks.len();
-        Ok(Some(part))
+        let chunk = SnapshotChunk::decode(chunk).map_err(|e| self.damaged(&e.to_string()))?;
+        self.found.rows += chunk.rows.len();
+        self.found.blocks += chunk.blocks.len();
+        Ok(Some(chunk))
     }
 
     fn take(&mut self, length: usize) -> Result<Bytes, BackupError> {
@@ -442,14 +442,14 @@ mod tests {
 
     use super::*;
 
-    fn part(key: &'static str) -> Vec<u8> {
+    fn chunk(key: &'static str) -> Vec<u8> {
         let row = Row {
             key: Bytes::from_static(key.as_bytes()),
             value: Bytes::from_static(b"value"),
         };
-        SnapshotPart {
+        SnapshotChunk {
             rows: vec![row],
-            ..SnapshotPart::default()
+            ..SnapshotChunk::default()
         }
         .encode_to_vec()
     }
@@ -457,8 +457,8 @@ mod tests {
     fn read_all(dir: &Path, summary: &FileSummary) -> Result<usize, BackupError> {
         let mut reader = PartitionReader::open(&dir.to_owned(), summary, None)?;
         let mut rows = 0;
-        while let Some(part) = reader.next()? {
-            rows += part.rows.len();
+        while let Some(chunk) = reader.next()? {
+            rows += chunk.rows.len();
         }
         Ok(rows)
     }
@@ -467,8 +467,8 @@ mod tests {
     fn file_round_trips_and_corruption_or_truncation_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = PartitionWriter::create(dir.path(), 3, 17, None).unwrap();
-        writer.add(part("one").into()).unwrap();
-        writer.add(part("two").into()).unwrap();
+        writer.add(chunk("one").into()).unwrap();
+        writer.add(chunk("two").into()).unwrap();
         assert_eq!(writer.summary().rows, 2);
         let summary = writer.finish().unwrap();
         assert_eq!(read_all(dir.path(), &summary).unwrap(), 2);
@@ -489,8 +489,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let seal = |byte| Some(Arc::new(Seal::new(&[byte; 32])));
         let mut writer = PartitionWriter::create(dir.path(), 3, 17, seal(1)).unwrap();
-        writer.add(part("a secret").into()).unwrap();
-        writer.add(part("another").into()).unwrap();
+        writer.add(chunk("a secret").into()).unwrap();
+        writer.add(chunk("another").into()).unwrap();
         let summary = writer.finish().unwrap();
         let bytes = std::fs::read(dir.path().join(&summary.file)).unwrap();
         assert!(!bytes.windows(8).any(|w| w == b"a secret"));

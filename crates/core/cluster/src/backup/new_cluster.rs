@@ -184,8 +184,8 @@ pub(super) fn failed(error: impl std::fmt::Display) -> BackupError {
 
 /// Deletes the stores that a failed run has moved up, and the directory if that run created it.
 fn undo_move(to: &Path, existed: bool) -> std::io::Result<()> {
-    for part in DataDir::parts(to) {
-        remove_dir(&part)?;
+    for store_dir in DataDir::store_dirs(to) {
+        remove_dir(&store_dir)?;
     }
     if existed || !to.try_exists()? {
         return Ok(());
@@ -208,7 +208,7 @@ fn expect_free(to: &Path) -> Result<bool, BackupError> {
     for entry in entries {
         let path = entry.map_err(BackupError::io(to))?.path();
         let is_left_over = (path == work_dir && !DataDir::is_in_use(&work_dir))
-            || (was_moving && DataDir::parts(to).contains(&path));
+            || (was_moving && DataDir::store_dirs(to).contains(&path));
         if !is_left_over && !path.ends_with("lost+found") {
             return Err(BackupError::Occupied(to.to_owned()));
         }

@@ -21,10 +21,10 @@ pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, Backu
             // All rows precede the first block.
             let (mut rows, mut blocks) = (Vec::new(), Vec::new());
             while blocks.is_empty()
-                && let Some(part) = reader.next()?
+                && let Some(chunk) = reader.next()?
             {
-                rows.extend(part.rows.into_iter().map(|row| (row.key, row.value)));
-                blocks = part.blocks;
+                rows.extend(chunk.rows.into_iter().map(|row| (row.key, row.value)));
+                blocks = chunk.blocks;
             }
             let path = from.place().join(&summary.file);
             let mut partition =
@@ -34,7 +34,7 @@ pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, Backu
                     .into_iter()
                     .try_for_each(|block| partition.add(block))?;
                 match reader.next()? {
-                    Some(part) => blocks = part.blocks,
+                    Some(chunk) => blocks = chunk.blocks,
                     None => return partition.finish(summary.applied_index),
                 }
             }

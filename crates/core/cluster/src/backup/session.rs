@@ -202,14 +202,14 @@ pub(super) async fn read_session(
             router.node()
         ))
     })?;
-    let mut part = proto::SnapshotPart::default();
+    let mut chunk = proto::SnapshotChunk::default();
     let mut bytes = 0;
     for (key, value) in frozen.rows.iter().skip(rows_from) {
         if bytes >= CHUNK_BYTES {
             break;
         }
         bytes += key.len() + value.len();
-        part.rows.push(proto::Row {
+        chunk.rows.push(proto::Row {
             key: key.clone(),
             value: value.clone(),
         });
@@ -223,11 +223,11 @@ pub(super) async fn read_session(
             .await
             .map_err(OperationError::Refused)?;
         bytes += block.encoded_len();
-        part.blocks.push(block);
+        chunk.blocks.push(block);
         if id.piece > 0 {
             // One download for each request, which has a timeout.
             break;
         }
     }
-    Ok(Chunk(part.encode_to_vec().into()))
+    Ok(Chunk(chunk.encode_to_vec().into()))
 }

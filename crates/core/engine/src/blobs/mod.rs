@@ -34,10 +34,10 @@ const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 const INDEX_ROW_BYTES: usize = 2 * 1024;
 
 /// Sections of the blob rows in a snapshot. They follow the table's own rows.
-pub(crate) const PART_VERSION: u8 = 0x10;
-const PART_BLOBS: u8 = 0x11;
+pub(crate) const SECTION_VERSION: u8 = 0x10;
+const SECTION_BLOBS: u8 = 0x11;
 /// Offset added to the section numbers of the log's rows.
-const PART_LOG: u8 = 0x20;
+const SECTION_LOG: u8 = 0x20;
 
 /// The key to which a blob moves when it is retired. A blob of one chunk is read in one step, and is not retained.
 pub fn retired_key(chunks: &[BlobChunk]) -> Option<String> {
@@ -287,28 +287,28 @@ impl Blobs {
         }
         let mut version = Writer::default();
         version.u64(self.last_version);
-        rows.put(PART_VERSION, 0, version.finish());
+        rows.put(SECTION_VERSION, 0, version.finish());
         let entries = self.index.iter_from("");
-        rows.put_all_in_rows_of(INDEX_ROW_BYTES, PART_BLOBS, entries, |writer, entry| {
+        rows.put_all_in_rows_of(INDEX_ROW_BYTES, SECTION_BLOBS, entries, |writer, entry| {
             entry.write(writer)
         });
-        self.log.encode(&mut rows.with_part_offset(PART_LOG));
+        self.log.encode(&mut rows.with_section_offset(SECTION_LOG));
     }
 
     /// Reads one row of [`Self::encode`].
     pub(crate) fn load(
         &mut self,
-        part: u8,
+        section: u8,
         suffix: u64,
         value: &Bytes,
     ) -> Result<(), RestoreError> {
         let mut reader = Reader::new(value, "blob");
-        match part {
-            PART_VERSION => self.last_version = reader.u64()?,
-            PART_BLOBS => self.load_index_row(value)?,
+        match section {
+            SECTION_VERSION => self.last_version = reader.u64()?,
+            SECTION_BLOBS => self.load_index_row(value)?,
             _ => self
                 .log
-                .load(part.saturating_sub(PART_LOG), suffix, value)?,
+                .load(section.saturating_sub(SECTION_LOG), suffix, value)?,
         }
         Ok(())
     }

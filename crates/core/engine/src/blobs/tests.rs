@@ -182,9 +182,9 @@ fn an_index_row_must_continue_the_key_order() {
     };
     for keys in [&["b"][..], &["a"], &["d", "c"], &["c", "c"]] {
         let mut blobs = Blobs::new(TABLE);
-        blobs.load(PART_BLOBS, 0, &row(&["", "b"])).unwrap();
+        blobs.load(SECTION_BLOBS, 0, &row(&["", "b"])).unwrap();
         assert_eq!(
-            blobs.load(PART_BLOBS, 1, &row(keys)),
+            blobs.load(SECTION_BLOBS, 1, &row(keys)),
             Err(RestoreError::Row("blob"))
         );
     }

@@ -14,9 +14,9 @@ const ROW_BYTES: u64 = 1_024;
 /// Bytes of an attribute or tag, excluding its text.
 const ENTRY_BYTES: u64 = 128;
 /// Bytes of the state of an empty queue, shard or table in one partition.
-const PART_BYTES: u64 = 2_048;
+const PARTITION_STATE_BYTES: u64 = 2_048;
 /// Bytes of one topic partition. With three of them, a topic takes about 3.4 KiB in total.
-const TOPIC_PART_BYTES: u64 = 768;
+const TOPIC_PARTITION_BYTES: u64 = 768;
 /// Bytes of a route's idle worker.
 const WORKER_BYTES: u64 = 24 * 1_024;
 /// The kinds of values that have a worker.
@@ -45,16 +45,19 @@ pub(super) struct Footprint {
 }
 
 impl Footprint {
-    fn new(account: &str, name: &str, parts: usize, content_bytes: u64) -> Self {
+    fn new(account: &str, name: &str, partition_count: usize, content_bytes: u64) -> Self {
         Self {
             owner: account.parse().ok(),
-            bytes: ROW_BYTES + of_text(name) + parts as u64 * PART_BYTES + content_bytes,
+            bytes: ROW_BYTES
+                + of_text(name)
+                + partition_count as u64 * PARTITION_STATE_BYTES
+                + content_bytes,
         }
     }
 
-    pub(super) fn with_parts(self, added: usize) -> Self {
+    pub(super) fn with_partitions(self, added: usize) -> Self {
         Self {
-            bytes: self.bytes + added as u64 * PART_BYTES,
+            bytes: self.bytes + added as u64 * PARTITION_STATE_BYTES,
             ..self
         }
     }
@@ -124,16 +127,16 @@ impl Footprint {
     }
 
     pub(super) fn of_topic(row: &TopicRow) -> Self {
-        let parts = row.partitions.len() as u64 * TOPIC_PART_BYTES;
-        let content = of_entries(&row.attributes) + of_entries(&row.tags) + parts;
+        let partition_bytes = row.partitions.len() as u64 * TOPIC_PARTITION_BYTES;
+        let content = of_entries(&row.attributes) + of_entries(&row.tags) + partition_bytes;
         Self::new(&row.account, &row.name, 0, content)
     }
 
-    pub(super) fn of_subscription(row: &SubscriptionRow, queue_parts: usize) -> Self {
+    pub(super) fn of_subscription(row: &SubscriptionRow, queue_partition_count: usize) -> Self {
         Self::new(
             &row.account,
             &row.endpoint,
-            queue_parts,
+            queue_partition_count,
             of_entries(&row.attributes),
         )
     }
@@ -181,7 +184,7 @@ mod tests {
     fn the_default_quota_admits_100_000_topics() {
         let topic = TopicRow {
             name: "n".repeat(128),
-            partitions: vec![1; crate::QUEUE_PARTS],
+            partitions: vec![1; crate::QUEUE_PARTITIONS_DEFAULT],
             ..TopicRow::default()
         };
         assert!(Footprint::of_topic(&topic).bytes * 100_000 <= METADATA_BYTES_DEFAULT);

@@ -7,13 +7,13 @@
 //! version increases with every change that could affect the configuration derived from it (see `config.rs`), including
 //! the creation or deletion of its redrive target.
 
+mod add_partitions;
 mod attributes;
 mod change_feeds;
 mod epochs;
 mod footprint;
 mod members;
 mod move_tasks;
-mod parts;
 mod placement;
 mod queues;
 mod rows;
@@ -54,7 +54,7 @@ pub struct Catalog {
     deleted: BTreeMap<Name, Timestamp>,
     deleted_by_time: BTreeSet<(Timestamp, Name)>,
     /// The number of queues, shards, tables and topics stored in each partition.
-    parts: BTreeMap<u32, usize>,
+    resource_counts: BTreeMap<u32, usize>,
     next_queue: u64,
     move_tasks: BTreeMap<u64, proto::MoveTaskRow>,
     /// The tasks of each source queue, oldest first; at most [`move_tasks::TASKS_RETAINED_MAX`].
@@ -76,7 +76,7 @@ impl Default for Catalog {
             by_redrive_target: BTreeMap::new(),
             deleted: BTreeMap::new(),
             deleted_by_time: BTreeSet::new(),
-            parts: BTreeMap::new(),
+            resource_counts: BTreeMap::new(),
             next_queue: 1,
             move_tasks: BTreeMap::new(),
             move_tasks_by_source: BTreeMap::new(),
@@ -99,16 +99,16 @@ struct Name(Box<str>);
 impl Name {
     fn new(account: &str, region: &str, name: &str) -> Self {
         let mut s = String::with_capacity(account.len() + region.len() + name.len() + 2);
-        for (part, end) in [(account, "/"), (region, "/"), (name, "")] {
-            s.push_str(part);
+        for (component, end) in [(account, "/"), (region, "/"), (name, "")] {
+            s.push_str(component);
             s.push_str(end);
         }
         Self(s.into())
     }
 
     /// Rejects components with a slash, which could give two queues the same key. Gateways already reject them.
-    fn check(parts: [&str; 3]) -> Result<(), proto::CatalogRefusal> {
-        if parts.iter().any(|part| part.contains('/')) {
+    fn check(components: [&str; 3]) -> Result<(), proto::CatalogRefusal> {
+        if components.iter().any(|component| component.contains('/')) {
             return Err(proto::CatalogRefusal::Unspecified);
         }
         Ok(())
@@ -151,8 +151,8 @@ impl Catalog {
     }
 
     /// The number of queues, shards, tables and topics stored in the partition.
-    pub fn parts_in(&self, partition: PartitionId) -> usize {
-        self.parts.get(&partition.0).copied().unwrap_or(0)
+    pub fn resource_count_in(&self, partition: PartitionId) -> usize {
+        self.resource_counts.get(&partition.0).copied().unwrap_or(0)
     }
 
     /// All queues by ID, including delivery queues.
@@ -300,7 +300,7 @@ impl Catalog {
                 .set_subscription(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Subscription),
             Some(Kind::DropSubscription(c)) => self.drop_subscription(&c, effects).map(done),
-            Some(Kind::AddParts(c)) => self.add_parts(c, effects).map(done),
+            Some(Kind::AddPartitions(c)) => self.add_partitions(c, effects).map(done),
             Some(Kind::SetValues(c)) => self.set_values(format, c, effects).map(done),
             None => Err(proto::CatalogRefusal::Unspecified),
         };

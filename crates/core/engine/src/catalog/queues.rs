@@ -60,7 +60,7 @@ impl Catalog {
         self.next_queue += 1;
         effects.catalog_queues.push(QueueId(row.queue));
         self.index(&row);
-        self.count_parts(&row);
+        self.count_queue_partitions(&row);
         self.queues.insert(row.queue, row.clone());
         self.redrive_target_changed(&name, effects);
         Ok(row)
@@ -81,7 +81,7 @@ impl Catalog {
         let name = Name::of_row(&row);
         self.by_name.remove(&name);
         self.unindex_redrive(&row);
-        self.count_in(&row.partitions, false);
+        self.adjust_resource_counts(&row.partitions, false);
         self.deleted_by_time.insert((at, name.clone()));
         self.deleted.insert(name.clone(), at);
         effects.catalog_queues.push(QueueId(queue));
@@ -196,17 +196,17 @@ impl Catalog {
     }
 
     /// Adds a new queue to the resource counts of its partitions.
-    pub(super) fn count_parts(&mut self, row: &proto::QueueRow) {
-        self.count_in(&row.partitions, true);
+    pub(super) fn count_queue_partitions(&mut self, row: &proto::QueueRow) {
+        self.adjust_resource_counts(&row.partitions, true);
     }
 
     /// Increments or decrements the resource count of each of these partitions.
-    pub(super) fn count_in(&mut self, partitions: &[u32], is_more: bool) {
+    pub(super) fn adjust_resource_counts(&mut self, partitions: &[u32], is_added: bool) {
         for partition in partitions {
-            let count = self.parts.entry(*partition).or_default();
-            *count = count.saturating_add_signed(if is_more { 1 } else { -1 });
+            let count = self.resource_counts.entry(*partition).or_default();
+            *count = count.saturating_add_signed(if is_added { 1 } else { -1 });
             if *count == 0 {
-                self.parts.remove(partition);
+                self.resource_counts.remove(partition);
             }
         }
     }

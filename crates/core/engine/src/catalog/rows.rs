@@ -33,9 +33,9 @@ impl Catalog {
         }
         let mut put = |key: &[u8], value: Vec<u8>| rows.put(Table::Catalog, key, value);
         for (name, deleted_at) in &self.deleted {
-            let mut parts = name.0.splitn(3, '/').map(str::to_owned);
-            let mut part = || parts.next().unwrap_or_default();
-            let (account, region, queue) = (part(), part(), part());
+            let mut components = name.0.splitn(3, '/').map(str::to_owned);
+            let mut next_component = || components.next().unwrap_or_default();
+            let (account, region, queue) = (next_component(), next_component(), next_component());
             let deleted_at = deleted_at.as_millis();
             let row = proto::DeletedName {
                 account,
@@ -129,7 +129,7 @@ impl Catalog {
             Some(b'q') => {
                 let row: proto::QueueRow = decode(value, "queue")?;
                 self.index(&row);
-                self.count_parts(&row);
+                self.count_queue_partitions(&row);
                 let queue = row.queue;
                 self.queues.insert(queue, row);
                 self.count_loaded(queue);

@@ -299,14 +299,14 @@ impl Catalog {
     }
 
     /// Adds a stream's shards to the resource counts of their partitions, or subtracts them.
-    pub(super) fn count_shards(&mut self, stream: u64, are_there: bool) {
+    pub(super) fn count_shards(&mut self, stream: u64, is_added: bool) {
         let shards = self.streams.rows.get(&stream).map(|row| &row.shards);
         let partitions: Vec<u32> = shards
             .into_iter()
             .flatten()
             .map(|shard| shard.partition)
             .collect();
-        self.count_in(&partitions, are_there);
+        self.adjust_resource_counts(&partitions, is_added);
     }
 }
 
@@ -381,7 +381,7 @@ mod tests {
         assert_eq!((row.created_at, row.next_shard), (5_000, 2));
         let logs: Vec<_> = row.shards.iter().map(|s| (s.log, s.opened_at)).collect();
         assert_eq!(logs, [(2, 5_000), (3, 5_000)]);
-        assert_eq!(catalog.parts_in(levada_types::PartitionId(1)), 2);
+        assert_eq!(catalog.resource_count_in(levada_types::PartitionId(1)), 2);
         let (stream, found) = catalog.shard_of(QueueId(3)).unwrap();
         assert_eq!((stream.stream, found.number), (1, 1));
         let again = StreamRow {
@@ -396,7 +396,7 @@ mod tests {
         );
         assert_eq!(catalog.next_queue_id(), QueueId(4));
         catalog.drop_stream(1, &mut Effects::default()).unwrap();
-        assert_eq!(catalog.parts_in(levada_types::PartitionId(1)), 0);
+        assert_eq!(catalog.resource_count_in(levada_types::PartitionId(1)), 0);
         assert!(catalog.shard_of(QueueId(3)).is_none());
         assert_eq!(orders(&mut catalog).stream, 4, "IDs are never reused");
     }

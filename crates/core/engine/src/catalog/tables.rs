@@ -123,13 +123,13 @@ impl Catalog {
         row.config_version = 1;
         row.created_at = at.as_millis();
         row.billing_changed_at = if row.on_demand { at.as_millis() } else { 0 };
-        self.count_in(&[row.partition], true);
+        self.adjust_resource_counts(&[row.partition], true);
         Ok(())
     }
 
     /// Inserts a table that is read from a snapshot.
     pub(super) fn load_table(&mut self, row: TableRow) {
-        self.count_in(&[row.partition], true);
+        self.adjust_resource_counts(&[row.partition], true);
         let table = row.table;
         self.tables.insert(row);
         self.count_loaded(table);
@@ -149,7 +149,7 @@ impl Catalog {
         let partition = row.partition;
         self.update_feeds(at, &row.feeds.clone(), &[], effects);
         self.tables.remove(command.table);
-        self.count_in(&[partition], false);
+        self.adjust_resource_counts(&[partition], false);
         effects.catalog_queues.push(QueueId(command.table));
         Ok(())
     }
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!((state.table, state.partition), (2, 3));
         let other = set(&mut catalog, row("2", "leases", 5), 0).unwrap();
         assert_eq!(other.partition, 5);
-        assert_eq!(catalog.parts_in(PartitionId(3)), 2);
+        assert_eq!(catalog.resource_count_in(PartitionId(3)), 2);
         let again = set(&mut catalog, row("1", "leases", 3), 0);
         assert_eq!(again, Err(Refusal::TableExists));
         let names: Vec<_> = catalog.tables_after("1", "eu-west-3", None, 9);
@@ -213,7 +213,7 @@ mod tests {
             catalog.drop_table(Timestamp::from_millis(0), &drop, &mut effects),
             Err(Refusal::NoSuchTable)
         );
-        assert_eq!(catalog.parts_in(PartitionId(3)), 1);
+        assert_eq!(catalog.resource_count_in(PartitionId(3)), 1);
     }
 
     #[test]

@@ -150,9 +150,10 @@ impl Catalog {
                 row.tags.extend(tag.tags.clone());
                 Some((Some(row.queue), Footprint::of_queue(&row)))
             }
-            Kind::AddParts(add) => Some((
+            Kind::AddPartitions(add) => Some((
                 Some(add.id),
-                self.footprint(add.id)?.with_parts(add.partitions.len()),
+                self.footprint(add.id)?
+                    .with_partitions(add.partitions.len()),
             )),
             Kind::SetStream(set) => {
                 let row = set.row.as_ref()?;
@@ -176,12 +177,13 @@ impl Catalog {
                 let row = set.row.as_ref()?;
                 let stored = self.subscription_of(row.topic, &row.protocol, &row.endpoint);
                 let stored = stored.map(|row| (row.number, row.version));
-                let parts = set.delivery.as_ref().map(|queue| queue.partitions.len());
-                let parts = parts.unwrap_or_else(|| self.queue_parts(row.queue));
+                let partition_count = set.delivery.as_ref().map(|queue| queue.partitions.len());
+                let partition_count =
+                    partition_count.unwrap_or_else(|| self.queue_partition_count(row.queue));
                 unless_outdated(
                     stored,
                     set.if_version,
-                    Footprint::of_subscription(row, parts),
+                    Footprint::of_subscription(row, partition_count),
                 )
             }
             // Listed one by one, so that a new command cannot be overlooked.
@@ -206,7 +208,7 @@ impl Catalog {
     pub(super) fn addressed_row(&self, command: &Kind) -> Option<u64> {
         let stored_or_next = |id, if_version| if if_version == 0 { self.next_queue } else { id };
         Some(match command {
-            Kind::AddParts(add) => add.id,
+            Kind::AddPartitions(add) => add.id,
             Kind::CreateQueue(_) => self.next_queue,
             Kind::DeleteQueue(delete) => delete.queue,
             Kind::SetQueueAttributes(set) => set.queue,
@@ -237,7 +239,7 @@ impl Catalog {
         if let Some(row) = self.topics.subscriptions.get(&id) {
             return Some(Footprint::of_subscription(
                 &row.to_row(),
-                self.queue_parts(row.queue),
+                self.queue_partition_count(row.queue),
             ));
         }
         self.queues
@@ -253,7 +255,7 @@ impl Catalog {
         self.usage.replace(None, self.footprint(id));
     }
 
-    fn queue_parts(&self, queue: u64) -> usize {
+    fn queue_partition_count(&self, queue: u64) -> usize {
         self.queues
             .get(&queue)
             .map_or(0, |row| row.partitions.len())

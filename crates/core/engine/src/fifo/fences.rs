@@ -11,8 +11,8 @@ use crate::snapshot::{QueueRows, Reader, RestoreError};
 /// Limit of individual fences. The half that survives an eviction should cover the sends in flight.
 const FENCES_MAX: usize = 16_384;
 
-pub(super) const PART_FENCE_FLOOR: u8 = 0x8a;
-pub(super) const PART_FENCES: u8 = 0x8b;
+pub(super) const SECTION_FENCE_FLOOR: u8 = 0x8a;
+pub(super) const SECTION_FENCES: u8 = 0x8b;
 
 #[derive(Debug, Default)]
 pub(super) struct Fences {
@@ -41,16 +41,16 @@ impl Fences {
     /// Writes no rows for a queue that was never fenced.
     pub(super) fn encode(&self, rows: &mut QueueRows<'_>) {
         let floor = (self.floor > 0).then_some(self.floor);
-        rows.put_all(PART_FENCE_FLOOR, floor, |w, floor| w.u64(floor));
-        rows.put_all(PART_FENCES, &self.by_id, |w, (id, token)| {
+        rows.put_all(SECTION_FENCE_FLOOR, floor, |w, floor| w.u64(floor));
+        rows.put_all(SECTION_FENCES, &self.by_id, |w, (id, token)| {
             w.bytes(id);
             w.u64(*token);
         });
     }
 
     /// Reads the next entry of a row that `encode` wrote.
-    pub(super) fn restore(&mut self, part: u8, r: &mut Reader<'_>) -> Result<(), RestoreError> {
-        if part == PART_FENCE_FLOOR {
+    pub(super) fn restore(&mut self, section: u8, r: &mut Reader<'_>) -> Result<(), RestoreError> {
+        if section == SECTION_FENCE_FLOOR {
             self.floor = r.u64()?;
         } else {
             let id = Key::try_from(r.bytes()?).map_err(|_| RestoreError::Row("FIFO fence"))?;

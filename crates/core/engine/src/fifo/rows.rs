@@ -24,23 +24,23 @@ use std::collections::VecDeque;
 
 use super::dedup::Deduplication;
 use super::delay::Run;
-use super::fences::{PART_FENCE_FLOOR, PART_FENCES};
+use super::fences::{SECTION_FENCE_FLOOR, SECTION_FENCES};
 use super::{Attempts, FifoQueue, Flight, Repeats, Returned};
 use crate::place::Place;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
-const PART_DELAY: u8 = 0x80;
-const PART_RUNS: u8 = 0x81;
-const PART_GROUPS: u8 = 0x82;
-const PART_FLIGHTS: u8 = 0x83;
-const PART_RETURNED: u8 = 0x84;
-const PART_DEDUPLICATION: u8 = 0x85;
-const PART_ATTEMPTS: u8 = 0x86;
-const PART_PLACES: u8 = 0x87;
-const PART_LAST_TURN: u8 = 0x88;
-const PART_TAGGED_DEDUPLICATION: u8 = 0x89;
-const PART_EXPLICIT: u8 = 0x8c;
-const PART_REPEATS: u8 = 0x8d;
+const SECTION_DELAY: u8 = 0x80;
+const SECTION_RUNS: u8 = 0x81;
+const SECTION_GROUPS: u8 = 0x82;
+const SECTION_CLAIMS: u8 = 0x83;
+const SECTION_RETURNED: u8 = 0x84;
+const SECTION_DEDUPLICATION: u8 = 0x85;
+const SECTION_ATTEMPTS: u8 = 0x86;
+const SECTION_RANKS: u8 = 0x87;
+const SECTION_LAST_SEQUENCE: u8 = 0x88;
+const SECTION_TAGGED_DEDUPLICATION: u8 = 0x89;
+const SECTION_EXPLICIT: u8 = 0x8c;
+const SECTION_REPEATS: u8 = 0x8d;
 
 /// Maximum number of positions in one group entry. An entry is never split across rows, and rows have a size limit.
 const POSITIONS_PER_ENTRY: usize = 1_000;
@@ -50,14 +50,14 @@ impl FifoQueue {
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         let mut head = Writer::default();
         head.u64(self.delay.visible_below());
-        rows.put(PART_DELAY, 0, head.finish());
-        rows.put_all(PART_RUNS, self.delay.runs(), |w, run: &Run| run.write(w));
+        rows.put(SECTION_DELAY, 0, head.finish());
+        rows.put_all(SECTION_RUNS, self.delay.runs(), |w, run: &Run| run.write(w));
         let entries = self.groups.iter().flat_map(|(name, waiting)| {
             let starts = (0..waiting.len()).step_by(POSITIONS_PER_ENTRY);
             starts.map(move |start| (name, waiting, start))
         });
-        rows.put_all(PART_GROUPS, entries, write_group);
-        rows.put_all(PART_FLIGHTS, &self.flights, |w, (position, flight)| {
+        rows.put_all(SECTION_GROUPS, entries, write_group);
+        rows.put_all(SECTION_CLAIMS, &self.flights, |w, (position, flight)| {
             w.u64(*position);
             w.bytes(self.groups.name(flight.group).as_bytes());
             w.u64(u64::from(flight.receive_count));
@@ -66,17 +66,21 @@ impl FifoQueue {
             w.time(flight.visible_at);
             w.bytes(flight.attempt.as_ref().map_or(&[][..], |key| key));
         });
-        rows.put_all(PART_RETURNED, &self.returned, |w, (position, returned)| {
-            w.u64(*position);
-            w.u64(u64::from(returned.receive_count));
-            w.time(returned.first_received_at);
-        });
+        rows.put_all(
+            SECTION_RETURNED,
+            &self.returned,
+            |w, (position, returned)| {
+                w.u64(*position);
+                w.u64(u64::from(returned.receive_count));
+                w.time(returned.first_received_at);
+            },
+        );
         let ids = &self.deduplication;
         if !ids.has_tags() {
-            rows.put_all(PART_DEDUPLICATION, ids.iter(), Deduplication::write);
+            rows.put_all(SECTION_DEDUPLICATION, ids.iter(), Deduplication::write);
         }
-        rows.put_all(PART_ATTEMPTS, self.attempts.iter(), Attempts::write);
-        rows.put_all(PART_PLACES, self.groups.places(), |w, (name, place)| {
+        rows.put_all(SECTION_ATTEMPTS, self.attempts.iter(), Attempts::write);
+        rows.put_all(SECTION_RANKS, self.groups.places(), |w, (name, place)| {
             w.bytes(name.as_bytes());
             w.u64(place.behind);
             w.u64(place.turn);
@@ -84,18 +88,20 @@ impl FifoQueue {
         if self.groups.last_turn() > 0 {
             let mut w = Writer::default();
             w.u64(self.groups.last_turn());
-            rows.put(PART_LAST_TURN, 0, w.finish());
+            rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
         }
         if ids.has_tags() {
             let tagged = ids.tags().zip(ids.iter());
-            rows.put_all(PART_TAGGED_DEDUPLICATION, tagged, |w, (tag, entry)| {
+            rows.put_all(SECTION_TAGGED_DEDUPLICATION, tagged, |w, (tag, entry)| {
                 w.u64(tag);
                 Deduplication::write(w, entry);
             });
         }
         self.fences.encode(rows);
         let explicit = self.flights.iter().filter(|(_, flight)| flight.is_explicit);
-        rows.put_all(PART_EXPLICIT, explicit, |w, (position, _)| w.u64(*position));
+        rows.put_all(SECTION_EXPLICIT, explicit, |w, (position, _)| {
+            w.u64(*position)
+        });
         let in_flight = self
             .flights
             .iter()
@@ -107,7 +113,7 @@ impl FifoQueue {
         let repeats = in_flight
             .chain(returned)
             .filter(|(_, repeats)| repeats.count > 0);
-        rows.put_all(PART_REPEATS, repeats, |w, (position, repeats)| {
+        rows.put_all(SECTION_REPEATS, repeats, |w, (position, repeats)| {
             w.u64(*position);
             w.u64(u64::from(repeats.generation));
             w.u64(u64::from(repeats.count));
@@ -115,19 +121,19 @@ impl FifoQueue {
     }
 
     /// Reads one row that `encode` wrote. Rows arrive in order of section and suffix.
-    pub(crate) fn load(&mut self, part: u8, value: &[u8]) -> Result<(), RestoreError> {
+    pub(crate) fn load(&mut self, section: u8, value: &[u8]) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "FIFO queue");
         while !r.is_empty() {
-            match part {
-                PART_DELAY => {
+            match section {
+                SECTION_DELAY => {
                     let position = r.u64()?;
                     self.delay.restore_visible_below(position);
                     self.groups.set_visible_below(position);
                 }
-                PART_RUNS => self.delay.restore_run(&mut r)?,
-                PART_GROUPS => self.load_group(&mut r)?,
-                PART_FLIGHTS => self.load_flight(&mut r)?,
-                PART_RETURNED => {
+                SECTION_RUNS => self.delay.restore_run(&mut r)?,
+                SECTION_GROUPS => self.load_group(&mut r)?,
+                SECTION_CLAIMS => self.load_flight(&mut r)?,
+                SECTION_RETURNED => {
                     let position = r.u64()?;
                     let (receive_count, first_received_at) = (r.u32()?, r.time()?);
                     self.returned.insert(
@@ -139,22 +145,24 @@ impl FifoQueue {
                         },
                     );
                 }
-                PART_DEDUPLICATION => self.deduplication.restore(&mut r)?,
-                PART_ATTEMPTS => self.attempts.restore(&mut r)?,
-                PART_EXPLICIT => {
+                SECTION_DEDUPLICATION => self.deduplication.restore(&mut r)?,
+                SECTION_ATTEMPTS => self.attempts.restore(&mut r)?,
+                SECTION_EXPLICIT => {
                     let flight = self.flights.get_mut(&r.u64()?);
                     flight.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
                 }
-                PART_REPEATS => {
+                SECTION_REPEATS => {
                     let repeats = self
                         .repeats_mut(r.u64()?)
                         .ok_or(RestoreError::Row("claim"))?;
                     (repeats.generation, repeats.count) = (r.u32()?, r.u32()?);
                 }
-                PART_PLACES => self.load_place(&mut r)?,
-                PART_LAST_TURN => self.groups.restore_last_turn(r.u64()?),
-                PART_TAGGED_DEDUPLICATION => self.deduplication.restore_tagged(r.u64()?, &mut r)?,
-                PART_FENCE_FLOOR | PART_FENCES => self.fences.restore(part, &mut r)?,
+                SECTION_RANKS => self.load_place(&mut r)?,
+                SECTION_LAST_SEQUENCE => self.groups.restore_last_turn(r.u64()?),
+                SECTION_TAGGED_DEDUPLICATION => {
+                    self.deduplication.restore_tagged(r.u64()?, &mut r)?
+                }
+                SECTION_FENCE_FLOOR | SECTION_FENCES => self.fences.restore(section, &mut r)?,
                 _ => return Err(RestoreError::Row("FIFO queue")),
             }
         }

@@ -118,14 +118,14 @@ fn invalid_tail_row_is_rejected() {
     let mut log = Log::new(Q);
     let mut next = Writer::default();
     next.u64(10);
-    log.load(PART_HEADER, 0, &next.finish()).unwrap();
+    log.load(SECTION_HEADER, 0, &next.finish()).unwrap();
     assert!(
-        log.load(PART_TAIL, 10, &Bytes::new()).is_err(),
+        log.load(SECTION_TAIL, 10, &Bytes::new()).is_err(),
         "not below the next position"
     );
-    log.load(PART_TAIL, 4, &Bytes::new()).unwrap();
-    assert!(log.load(PART_TAIL, 4, &Bytes::new()).is_err(), "twice");
-    log.load(PART_TAIL, 7, &Bytes::new()).unwrap();
+    log.load(SECTION_TAIL, 4, &Bytes::new()).unwrap();
+    assert!(log.load(SECTION_TAIL, 4, &Bytes::new()).is_err(), "twice");
+    log.load(SECTION_TAIL, 7, &Bytes::new()).unwrap();
     log.finish_load().unwrap();
     assert_eq!((log.tail_first, log.tail.len()), (4, 6));
 }

@@ -7,21 +7,21 @@ use prost::Message;
 use super::Partition;
 use super::queue::{Index, Queue, index};
 use super::topics::Kind;
-use crate::blobs::PART_VERSION;
+use crate::blobs::SECTION_VERSION;
 use crate::format::Format;
-use crate::log::{PART_BLOCKS, PART_HEADER, PART_TAIL, PART_TIMES};
+use crate::log::{SECTION_BLOCKS, SECTION_HEADER, SECTION_TAIL, SECTION_TIMES};
 use crate::proto::{QueueConfig, ShardConfig, TableConfig, TopicConfig};
-use crate::shard::queue::PART_EXPIRED;
-use crate::shard::{PART_SHARD, PART_SHARD_STATE, Shard};
+use crate::shard::queue::SECTION_EXPIRED;
+use crate::shard::{SECTION_SHARD, SECTION_SHARD_STATE, Shard};
 use crate::snapshot::{
-    Reader, RestoreError, Rows, Table, Writer, decode, join_continuations, key_part,
+    Reader, RestoreError, Rows, Table, Writer, decode, join_continuations, key_field,
 };
-use crate::table::{self, PART_TABLE, PART_TABLE_ROWS};
-use crate::tier::{PART_KEY, PART_OBJECTS};
+use crate::table::{self, SECTION_TABLE, SECTION_TABLE_ROWS};
+use crate::tier::{SECTION_KEY, SECTION_OBJECTS};
 use crate::topic::{self, Topic};
 
 /// A queue's configuration; its first row.
-const PART_CONFIG: u8 = 0x00;
+const SECTION_CONFIG: u8 = 0x00;
 
 impl Partition {
     /// The whole state as rows in key order. The bytes are identical on every replica that has applied the same
@@ -46,7 +46,7 @@ impl Partition {
         }
         for (id, queue) in &self.queues {
             let mut rows = rows.queue(*id);
-            rows.put(PART_CONFIG, 0, queue.config.encode_to_vec());
+            rows.put(SECTION_CONFIG, 0, queue.config.encode_to_vec());
             queue.log.encode(&mut rows);
             index!(&queue.index, encode(&mut rows));
         }
@@ -123,7 +123,7 @@ impl Partition {
             Table::Header => Err(RestoreError::Format),
             Table::Lane | Table::Answer => self.remembered.load(table, key, value),
             Table::Dropped => {
-                let id = QueueId(u64::from_be_bytes(key_part(key, 0, "dropped queue")?));
+                let id = QueueId(u64::from_be_bytes(key_field(key, 0, "dropped queue")?));
                 let at = Reader::new(value, "dropped queue").time()?;
                 self.dropped.insert(id, at);
                 self.dropped_order.insert((at, id));
@@ -144,10 +144,10 @@ impl Partition {
     }
 
     fn load_queue_row(&mut self, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
-        let id = QueueId(u64::from_be_bytes(key_part(key, 0, "queue")?));
-        let [part] = key_part(key, 8, "queue")?;
-        let suffix = u64::from_be_bytes(key_part(key, 9, "queue")?);
-        if part == PART_CONFIG {
+        let id = QueueId(u64::from_be_bytes(key_field(key, 0, "queue")?));
+        let [section] = key_field(key, 8, "queue")?;
+        let suffix = u64::from_be_bytes(key_field(key, 9, "queue")?);
+        if section == SECTION_CONFIG {
             let config: QueueConfig = decode(value, "queue")?;
             if config.queue != id.0 {
                 return Err(RestoreError::Row("queue"));
@@ -155,7 +155,7 @@ impl Partition {
             self.queues.insert(id, Queue::new(config, self.format));
             return Ok(());
         }
-        if part == PART_SHARD {
+        if section == SECTION_SHARD {
             let config: ShardConfig = decode(value, "shard")?;
             if config.log != id.0 || self.queues.contains_key(&id) {
                 return Err(RestoreError::Row("shard"));
@@ -163,7 +163,7 @@ impl Partition {
             self.shards.insert(id, Shard::new(config));
             return Ok(());
         }
-        if part == PART_TABLE {
+        if section == SECTION_TABLE {
             let config: TableConfig = decode(value, "table")?;
             let is_other = self.queues.contains_key(&id) || self.shards.contains_key(&id);
             if config.table != id.0 || is_other {
@@ -173,37 +173,37 @@ impl Partition {
             return Ok(());
         }
         if let Some(table) = self.tables.get_mut(&id) {
-            return match part {
-                PART_TABLE_ROWS => table.load(value),
-                PART_VERSION.. => table.blobs.load(part, suffix, value),
+            return match section {
+                SECTION_TABLE_ROWS => table.load(value),
+                SECTION_VERSION.. => table.blobs.load(section, suffix, value),
                 _ => Err(RestoreError::Row("table")),
             };
         }
         if let Some(shard) = self.shards.get_mut(&id) {
-            return match part {
-                PART_SHARD_STATE => shard.load_state(value),
-                PART_KEY..=PART_OBJECTS => {
+            return match section {
+                SECTION_SHARD_STATE => shard.load_state(value),
+                SECTION_KEY..=SECTION_OBJECTS => {
                     let end = shard.log.next_position();
-                    shard.tier.load((self.id, id), end, part, value)
+                    shard.tier.load((self.id, id), end, section, value)
                 }
-                PART_EXPIRED.. => shard.load_queues(part, value),
-                _ => shard.log.load(part, suffix, value),
+                SECTION_EXPIRED.. => shard.load_queues(section, value),
+                _ => shard.log.load(section, suffix, value),
             };
         }
         let queue = self.queues.get_mut(&id).ok_or(RestoreError::Row("queue"))?;
-        match part {
-            PART_HEADER | PART_BLOCKS | PART_TIMES | PART_TAIL => {
-                queue.log.load(part, suffix, value)
+        match section {
+            SECTION_HEADER | SECTION_BLOCKS | SECTION_TIMES | SECTION_TAIL => {
+                queue.log.load(section, suffix, value)
             }
-            _ => index!(&mut queue.index, load(part, value)),
+            _ => index!(&mut queue.index, load(section, value)),
         }
     }
 
     fn load_topic_row(&mut self, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
-        let id = QueueId(u64::from_be_bytes(key_part(key, 0, "topic")?));
-        let [part] = key_part(key, 8, "topic")?;
-        let suffix = u64::from_be_bytes(key_part(key, 9, "topic")?);
-        if part == topic::PART_CONFIG {
+        let id = QueueId(u64::from_be_bytes(key_field(key, 0, "topic")?));
+        let [section] = key_field(key, 8, "topic")?;
+        let suffix = u64::from_be_bytes(key_field(key, 9, "topic")?);
+        if section == topic::SECTION_CONFIG {
             let config: TopicConfig = decode(value, "topic")?;
             if config.topic != id.0 || self.is_another_kind(id, Kind::Topic) {
                 return Err(RestoreError::Row("topic"));
@@ -212,7 +212,7 @@ impl Partition {
             return Ok(());
         }
         let topic = self.topics.get_mut(&id).ok_or(RestoreError::Row("topic"))?;
-        topic.load(part, suffix, value)
+        topic.load(section, suffix, value)
     }
 
     /// Rebuilds the derived state after the last row.

@@ -35,7 +35,7 @@ impl Partition {
         })
     }
 
-    fn parts(&self, queue: StreamQueue) -> impl Iterator<Item = (&Shard, &ShardQueue)> {
+    fn shard_queues(&self, queue: StreamQueue) -> impl Iterator<Item = (&Shard, &ShardQueue)> {
         let logs = self.stream_queues.get(&queue.number).into_iter().flatten();
         logs.filter_map(move |log| {
             let shard = self.shards.get(log)?;
@@ -47,8 +47,8 @@ impl Partition {
     pub(super) fn view_stream_queue(&self, queue: StreamQueue) -> QueueView {
         let mut counts = Counts::default();
         let mut config_version = u64::MAX;
-        for (shard, part) in self.parts(queue) {
-            let more = part.counts(queue.side);
+        for (shard, shard_queue) in self.shard_queues(queue) {
+            let more = shard_queue.counts(queue.side);
             counts.ready = counts.ready.saturating_add(more.ready);
             counts.in_flight += more.in_flight;
             config_version = config_version.min(shard.config.version);
@@ -88,14 +88,14 @@ impl Partition {
             let Some(shard) = self.shards.get_mut(&log).filter(|_| messages_max > 0) else {
                 continue;
             };
-            let Some(part) = shard.queues.get_mut(&queue.number) else {
+            let Some(shard_queue) = shard.queues.get_mut(&queue.number) else {
                 continue;
             };
             let receive = Receive {
                 messages_max,
                 ..c.clone()
             };
-            match part.receive((at, self.format), queue.side, &receive, fx) {
+            match shard_queue.receive((at, self.format), queue.side, &receive, fx) {
                 Some(claims) => received.claimed.extend(claims.iter().map(|claim| Claimed {
                     position: claim.position,
                     receive_count: claim.receive_count,
@@ -115,10 +115,10 @@ impl Partition {
 
     pub(super) fn acknowledge(&mut self, queue: StreamQueue, c: &Delete) -> outcome::Kind {
         let results = c.receipts.iter().map(|receipt| {
-            let result = self.on_part(queue, receipt.log, |shard| {
+            let result = self.with_shard(queue, receipt.log, |shard| {
                 let is_there = shard.has(receipt.position);
-                let part = shard.queues.get_mut(&queue.number)?;
-                Some(part.acknowledge(queue.side, receipt, is_there))
+                let shard_queue = shard.queues.get_mut(&queue.number)?;
+                Some(shard_queue.acknowledge(queue.side, receipt, is_there))
             });
             result.unwrap_or(DeleteResult::NotFound).into()
         });
@@ -135,9 +135,9 @@ impl Partition {
         let at = self.at;
         let results = c.changes.iter().map(|change| {
             let log = change.receipt.map_or(0, |receipt| receipt.log);
-            let result = self.on_part(queue, log, |shard| {
-                let part = shard.queues.get_mut(&queue.number)?;
-                Some(part.change_visibility(at, queue.side, change, fx))
+            let result = self.with_shard(queue, log, |shard| {
+                let shard_queue = shard.queues.get_mut(&queue.number)?;
+                Some(shard_queue.change_visibility(at, queue.side, change, fx))
             });
             result.unwrap_or(VisibilityResult::Gone).into()
         });
@@ -154,9 +154,9 @@ impl Partition {
         let queue = queue.filter(|queue| queue.side == Side::Live);
         let queue = queue.ok_or_else(|| self.misconfigured(c.queue))?;
         let results = c.receipts.iter().map(|receipt| {
-            let result = self.on_part(queue, receipt.log, |shard| {
-                let part = shard.queues.get_mut(&queue.number)?;
-                Some(part.restore(receipt, fx))
+            let result = self.with_shard(queue, receipt.log, |shard| {
+                let shard_queue = shard.queues.get_mut(&queue.number)?;
+                Some(shard_queue.restore(receipt, fx))
             });
             result.unwrap_or(DeleteResult::NotFound).into()
         });
@@ -173,7 +173,7 @@ impl Partition {
             .stream_queue(c.queue)
             .ok_or_else(|| self.misconfigured(c.queue))?;
         for receipt in &c.receipts {
-            self.on_part(queue, receipt.log, |shard| {
+            self.with_shard(queue, receipt.log, |shard| {
                 shard
                     .queues
                     .get_mut(&queue.number)?
@@ -193,7 +193,7 @@ impl Partition {
         let (at, number) = (self.at, queue.number);
         for change in &c.claims {
             let log = change.receipt.map_or(0, |receipt| receipt.log);
-            self.on_part(queue, log, |shard| {
+            self.with_shard(queue, log, |shard| {
                 shard
                     .queues
                     .get_mut(&number)?
@@ -204,7 +204,7 @@ impl Partition {
         }
     }
 
-    fn on_part<T>(
+    fn with_shard<T>(
         &mut self,
         queue: StreamQueue,
         log: u64,

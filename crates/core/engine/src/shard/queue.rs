@@ -25,13 +25,13 @@ use crate::standard::Ranges;
 use crate::view::Counts;
 
 /// Sections of a shard's rows in a snapshot. Each entry starts with its queue's ID.
-pub(crate) const PART_EXPIRED: u8 = 0xc0;
+pub(crate) const SECTION_EXPIRED: u8 = 0xc0;
 /// Ranges never received: first, end.
-const PART_UNTOUCHED: u8 = 0xc1;
+const SECTION_UNRECEIVED: u8 = 0xc1;
 /// Records whose claim ended: side, position, receive history.
-const PART_RETURNED: u8 = 0xc2;
+const SECTION_RETURNED: u8 = 0xc2;
 /// Claims: side, position, visible at, receive history.
-const PART_CLAIMS: u8 = 0xc3;
+const SECTION_CLAIMS: u8 = 0xc3;
 
 /// Whether a command addresses the queue or its dead-letter queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -473,7 +473,7 @@ impl ShardQueue {
 
 /// Writes the rows of a shard's queues.
 pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_>) {
-    rows.put_all(PART_EXPIRED, queues, |w, (queue, of)| {
+    rows.put_all(SECTION_EXPIRED, queues, |w, (queue, of)| {
         w.u64(*queue);
         w.u64(of.expired);
     });
@@ -481,7 +481,7 @@ pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_
         let ranges = of.live.untouched.iter();
         ranges.map(move |range| (*queue, range))
     });
-    rows.put_all(PART_UNTOUCHED, untouched, |w, (queue, (first, end))| {
+    rows.put_all(SECTION_UNRECEIVED, untouched, |w, (queue, (first, end))| {
         w.u64(queue);
         w.u64(first);
         w.u64(end);
@@ -494,7 +494,7 @@ pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_
     let returned =
         sides().flat_map(|(queue, side, of)| of.returned.iter().map(move |r| (queue, side, r)));
     rows.put_all(
-        PART_RETURNED,
+        SECTION_RETURNED,
         returned,
         |w, (queue, side, (position, history))| {
             w.u64(queue);
@@ -505,7 +505,7 @@ pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_
     );
     let claims =
         sides().flat_map(|(queue, side, of)| of.claims.iter().map(move |c| (queue, side, c)));
-    rows.put_all(PART_CLAIMS, claims, |w, (queue, side, claim)| {
+    rows.put_all(SECTION_CLAIMS, claims, |w, (queue, side, claim)| {
         let (position, claim) = claim;
         w.u64(queue);
         w.u64(side);
@@ -518,18 +518,18 @@ pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_
 /// Reads one row that `encode` wrote.
 pub(super) fn load(
     queues: &mut BTreeMap<u64, ShardQueue>,
-    part: u8,
+    section: u8,
     value: &[u8],
 ) -> Result<(), RestoreError> {
     let r = &mut Reader::new(value, "queue on a stream");
     let bad = RestoreError::Row("queue on a stream");
     while !r.is_empty() {
         let queue = queues.get_mut(&r.u64()?).ok_or(bad.clone())?;
-        if part == PART_EXPIRED {
+        if section == SECTION_EXPIRED {
             queue.expired = r.u64()?;
             continue;
         }
-        if part == PART_UNTOUCHED {
+        if section == SECTION_UNRECEIVED {
             let (first, end) = (r.u64()?, r.u64()?);
             if first >= end {
                 return Err(bad);
@@ -543,12 +543,12 @@ pub(super) fn load(
             _ => return Err(bad),
         };
         let position = r.u64()?;
-        match part {
-            PART_RETURNED => {
+        match section {
+            SECTION_RETURNED => {
                 let history = read_history(r)?;
                 queue.side(side).returned.insert(position, history);
             }
-            PART_CLAIMS => {
+            SECTION_CLAIMS => {
                 let visible_at = r.time()?;
                 let history = read_history(r)?;
                 queue.side(side).claim(position, visible_at, history);

@@ -13,25 +13,25 @@ use crate::place::Place;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
 /// The id of the last tenant, if there ever was one.
-const PART_LAST_TENANT: u8 = 0x40;
+const SECTION_LAST_TENANT: u8 = 0x40;
 /// Tenants: id, group.
-const PART_TENANTS: u8 = 0x41;
+const SECTION_TENANTS: u8 = 0x41;
 /// Ranges never received: tenant, first, end.
-const PART_UNTOUCHED: u8 = 0x42;
+const SECTION_UNRECEIVED: u8 = 0x42;
 /// Returned messages: tenant, position, receive history.
-const PART_RETURNED: u8 = 0x43;
+const SECTION_RETURNED: u8 = 0x43;
 /// Claims: position, visible at, received at, receive history, tenant.
-const PART_CLAIMS: u8 = 0x44;
+const SECTION_CLAIMS: u8 = 0x44;
 /// Delayed runs: due, first, end, tenant.
-const PART_DELAYED: u8 = 0x45;
+const SECTION_DELAYED: u8 = 0x45;
 /// Send times of dead letters: first, end, second, tenant.
-const PART_KEPT: u8 = 0x46;
+const SECTION_SEND_TIMES: u8 = 0x46;
 /// Returned messages that have a rank: tenant, position, receive history, rank.
-const PART_PLACED: u8 = 0x47;
+const SECTION_RANKED: u8 = 0x47;
 /// The last assigned rank sequence number, if any.
-const PART_LAST_TURN: u8 = 0x48;
+const SECTION_LAST_SEQUENCE: u8 = 0x48;
 /// The positions of claims that were changed explicitly (format 6).
-const PART_EXPLICIT: u8 = 0x49;
+const SECTION_EXPLICIT: u8 = 0x49;
 
 impl StandardQueue {
     /// Writes the rows of sections 0x40-0x7f.
@@ -39,10 +39,10 @@ impl StandardQueue {
         if self.tenants.last_id > 0 {
             let mut w = Writer::default();
             w.u64(self.tenants.last_id);
-            rows.put(PART_LAST_TENANT, 0, w.finish());
+            rows.put(SECTION_LAST_TENANT, 0, w.finish());
         }
         let grouped = self.tenants.grouped.iter().flat_map(|t| &t.by_id);
-        rows.put_all(PART_TENANTS, grouped.clone(), |w, (id, tenant)| {
+        rows.put_all(SECTION_TENANTS, grouped.clone(), |w, (id, tenant)| {
             w.u64(*id);
             w.bytes(tenant.group.as_bytes());
         });
@@ -51,7 +51,7 @@ impl StandardQueue {
         let untouched = ready
             .clone()
             .flat_map(|(id, of)| of.untouched.iter().map(move |range| (id, range)));
-        rows.put_all(PART_UNTOUCHED, untouched, |w, (id, (first, end))| {
+        rows.put_all(SECTION_UNRECEIVED, untouched, |w, (id, (first, end))| {
             w.u64(id);
             w.u64(first);
             w.u64(end);
@@ -62,33 +62,33 @@ impl StandardQueue {
         };
         let has_place = |place: &Place| *place != Place::default();
         let unplaced = returned().filter(|(_, (.., p))| !has_place(p));
-        rows.put_all(PART_RETURNED, unplaced, |w, (id, returned)| {
+        rows.put_all(SECTION_RETURNED, unplaced, |w, (id, returned)| {
             let (position, history, _) = returned;
             w.u64(id);
             w.u64(position);
             write_history(w, &history);
         });
-        rows.put_all(PART_CLAIMS, &self.claims, |w, (position, claim)| {
+        rows.put_all(SECTION_CLAIMS, &self.claims, |w, (position, claim)| {
             w.u64(*position);
             w.time(claim.visible_at);
             w.time(claim.received_at);
             write_history(w, &claim.history);
             w.u64(claim.tenant);
         });
-        rows.put_all(PART_DELAYED, self.delayed.iter(), |w, (due, run)| {
+        rows.put_all(SECTION_DELAYED, self.delayed.iter(), |w, (due, run)| {
             w.time(due);
             w.u64(run.first);
             w.u64(run.end);
             w.u64(run.tenant);
         });
-        rows.put_all(PART_KEPT, self.kept.iter(), |w, run| {
+        rows.put_all(SECTION_SEND_TIMES, self.kept.iter(), |w, run| {
             w.u64(run.first);
             w.u64(run.end);
             w.u64(run.quantum);
             w.u64(run.tenant);
         });
         let placed = returned().filter(|(_, (.., p))| has_place(p));
-        rows.put_all(PART_PLACED, placed, |w, (id, returned)| {
+        rows.put_all(SECTION_RANKED, placed, |w, (id, returned)| {
             let (position, history, place) = returned;
             w.u64(id);
             w.u64(position);
@@ -99,19 +99,21 @@ impl StandardQueue {
         if self.tenants.turns.last > 0 {
             let mut w = Writer::default();
             w.u64(self.tenants.turns.last);
-            rows.put(PART_LAST_TURN, 0, w.finish());
+            rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
         }
         let explicit = self.claims.iter().filter(|(_, claim)| claim.is_explicit);
-        rows.put_all(PART_EXPLICIT, explicit, |w, (position, _)| w.u64(*position));
+        rows.put_all(SECTION_EXPLICIT, explicit, |w, (position, _)| {
+            w.u64(*position)
+        });
     }
 
     /// Reads one row that `encode` wrote. Rows arrive in order of section and suffix.
-    pub(crate) fn load(&mut self, part: u8, value: &[u8]) -> Result<(), RestoreError> {
+    pub(crate) fn load(&mut self, section: u8, value: &[u8]) -> Result<(), RestoreError> {
         let r = &mut Reader::new(value, "standard queue");
         while !r.is_empty() {
-            match part {
-                PART_LAST_TENANT => self.tenants.last_id = r.u64()?,
-                PART_TENANTS => {
+            match section {
+                SECTION_LAST_TENANT => self.tenants.last_id = r.u64()?,
+                SECTION_TENANTS => {
                     let (tenant, last) = (r.u64()?, self.tenants.last_id);
                     let group = r.str()?;
                     if tenant == UNGROUPED || group.is_empty() {
@@ -120,15 +122,15 @@ impl StandardQueue {
                     self.tenants.add_tenant(tenant, group);
                     self.tenants.last_id = last;
                 }
-                PART_UNTOUCHED => {
+                SECTION_UNRECEIVED => {
                     let tenant = r.u64()?;
                     let (first, end) = read_range(r)?;
                     self.tenants.add(tenant, first, end);
                 }
-                PART_RETURNED | PART_PLACED => {
+                SECTION_RETURNED | SECTION_RANKED => {
                     let (tenant, position) = (r.u64()?, r.u64()?);
                     let history = read_history(r)?;
-                    let place = if part == PART_PLACED {
+                    let place = if section == SECTION_RANKED {
                         Place {
                             behind: r.u64()?,
                             turn: r.u64()?,
@@ -139,20 +141,20 @@ impl StandardQueue {
                     self.tenants
                         .restore_returned(tenant, position, history, place);
                 }
-                PART_LAST_TURN => self.tenants.turns.last = r.u64()?,
-                PART_CLAIMS => self.load_claim(r)?,
-                PART_EXPLICIT => {
+                SECTION_LAST_SEQUENCE => self.tenants.turns.last = r.u64()?,
+                SECTION_CLAIMS => self.load_claim(r)?,
+                SECTION_EXPLICIT => {
                     let claim = self.claims.get_mut(&r.u64()?);
                     claim.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
                 }
-                PART_DELAYED => {
+                SECTION_DELAYED => {
                     let due = r.time()?;
                     let (first, end) = read_range(r)?;
                     let tenant: TenantId = r.u64()?;
                     self.delayed.insert(due, DelayedRun { first, end, tenant });
                     self.tenants.delayed(tenant, end - first);
                 }
-                PART_KEPT => {
+                SECTION_SEND_TIMES => {
                     let (first, end) = read_range(r)?;
                     self.kept.insert(KeptRun {
                         first,

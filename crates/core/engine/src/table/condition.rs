@@ -197,9 +197,9 @@ impl Step<'_> {
 
 fn contains(left: &AttributeValue, right: &AttributeValue) -> bool {
     match (left, right) {
-        (AttributeValue::S(text), AttributeValue::S(part)) => text.contains(part),
-        (AttributeValue::B(bytes), AttributeValue::B(part)) => {
-            memchr::memmem::find(bytes, part).is_some()
+        (AttributeValue::S(text), AttributeValue::S(needle)) => text.contains(needle),
+        (AttributeValue::B(bytes), AttributeValue::B(needle)) => {
+            memchr::memmem::find(bytes, needle).is_some()
         }
         (AttributeValue::Ss(set), AttributeValue::S(one)) => set.contains(one),
         (AttributeValue::Ns(set), AttributeValue::N(one)) => set.contains(one),

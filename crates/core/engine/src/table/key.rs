@@ -14,14 +14,17 @@ use std::borrow::Cow;
 use levada_types::{AttributeValue, Item};
 use sha2::{Digest, Sha256};
 
-use crate::proto::{KeyPart, KeySchema, KeyType};
+use crate::proto::{KeyDefinition, KeySchema, KeyType};
 
 /// The encoded key of a row, or of an index's entry.
 pub(super) type Key = Box<[u8]>;
 
 /// The bytes of a key attribute, if it has the type that the schema requires.
-pub(super) fn bytes_of<'a>(part: &KeyPart, value: &'a AttributeValue) -> Option<Cow<'a, [u8]>> {
-    match (part.r#type(), value) {
+pub(super) fn bytes_of<'a>(
+    attribute: &KeyDefinition,
+    value: &'a AttributeValue,
+) -> Option<Cow<'a, [u8]>> {
+    match (attribute.r#type(), value) {
         (KeyType::String, AttributeValue::S(text)) => Some(text.as_bytes().into()),
         (KeyType::Bytes, AttributeValue::B(bytes)) => Some((&**bytes).into()),
         (KeyType::Number, AttributeValue::N(number)) => Some(number.sortable().into()),
@@ -72,7 +75,7 @@ pub(super) fn of_item(schema: &KeySchema, item: &Item) -> Option<Vec<u8>> {
 }
 
 /// The key attributes of a schema.
-pub(super) fn parts(schema: &KeySchema) -> impl Iterator<Item = &KeyPart> {
+pub(super) fn key_attributes(schema: &KeySchema) -> impl Iterator<Item = &KeyDefinition> {
     schema.hash.iter().chain(&schema.range)
 }
 
@@ -81,8 +84,8 @@ pub(super) fn attributes<'a>(
     item: &Item,
     schemas: impl IntoIterator<Item = &'a KeySchema>,
 ) -> Item {
-    let keys = schemas.into_iter().flat_map(parts);
-    let found = keys.filter_map(|part| item.get_key_value(&part.name));
+    let keys = schemas.into_iter().flat_map(key_attributes);
+    let found = keys.filter_map(|attribute| item.get_key_value(&attribute.name));
     found
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect()
@@ -114,13 +117,13 @@ mod tests {
     use super::*;
 
     fn schema(range: KeyType) -> KeySchema {
-        let part = |name: &str, r#type: KeyType| KeyPart {
+        let attribute = |name: &str, r#type: KeyType| KeyDefinition {
             name: name.into(),
             r#type: r#type as i32,
         };
         KeySchema {
-            hash: Some(part("h", KeyType::String)),
-            range: Some(part("r", range)),
+            hash: Some(attribute("h", KeyType::String)),
+            range: Some(attribute("r", range)),
         }
     }
 

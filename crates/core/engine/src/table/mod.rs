@@ -30,7 +30,7 @@ use condition::Condition;
 pub(crate) use feed::FEED_RETENTION_HOURS;
 use key::Key;
 
-pub(crate) use rows::{PART_TABLE, PART_TABLE_ROWS};
+pub(crate) use rows::{SECTION_TABLE, SECTION_TABLE_ROWS};
 pub(crate) use transactions::{Known, Transactions};
 
 /// The state of one table.
@@ -249,19 +249,22 @@ impl Table {
         for index in &self.config.indexes {
             let Some(schema) = &index.key else { continue };
             let limits = [HASH_KEY_BYTES_MAX, RANGE_KEY_BYTES_MAX];
-            for (part, bytes_max) in key::parts(schema).zip(limits) {
-                let Some(value) = item.get(&part.name) else {
+            for (attribute, bytes_max) in key::key_attributes(schema).zip(limits) {
+                let Some(value) = item.get(&attribute.name) else {
                     continue;
                 };
-                let bytes = key::bytes_of(part, value).ok_or_else(|| {
-                    refused(WriteStatus::IndexKeyType, &index_detail(index, &part.name))
+                let bytes = key::bytes_of(attribute, value).ok_or_else(|| {
+                    refused(
+                        WriteStatus::IndexKeyType,
+                        &index_detail(index, &attribute.name),
+                    )
                 })?;
                 if bytes.is_empty() {
-                    let detail = index_detail(index, &part.name);
+                    let detail = index_detail(index, &attribute.name);
                     return Err(refused(WriteStatus::IndexKeyEmpty, &detail));
                 }
                 if bytes.len() > bytes_max {
-                    let detail = index_detail(index, &part.name);
+                    let detail = index_detail(index, &attribute.name);
                     return Err(refused(WriteStatus::IndexKeyTooLarge, &detail));
                 }
             }

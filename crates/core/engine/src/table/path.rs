@@ -77,12 +77,14 @@ pub(super) mod tests {
 
     /// `a.b[2].c` as a path.
     pub(crate) fn path(text: &str) -> AttributePath {
-        let parts = text.replace('[', ".[");
-        let steps = parts.split('.').map(|part| {
-            let index = part.strip_prefix('[').and_then(|p| p.strip_suffix(']'));
+        let dotted = text.replace('[', ".[");
+        let steps = dotted.split('.').map(|component| {
+            let index = component
+                .strip_prefix('[')
+                .and_then(|p| p.strip_suffix(']'));
             let kind = match index {
                 Some(index) => path_step::Kind::Index(index.parse().unwrap()),
-                None => path_step::Kind::Name(part.into()),
+                None => path_step::Kind::Name(component.into()),
             };
             PathStep { kind: Some(kind) }
         });

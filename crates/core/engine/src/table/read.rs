@@ -110,10 +110,10 @@ fn run_of(schema: &KeySchema, query: &QueryTable) -> Option<Run> {
 }
 
 fn range_run(schema: &KeySchema, prefix: Vec<u8>, range: &RangeCondition) -> Option<Run> {
-    let part = schema.range.as_ref()?;
+    let attribute = schema.range.as_ref()?;
     let bytes = |value: &[u8]| {
         let value = AttributeValue::decode(value).ok()?;
-        key::bytes_of(part, &value).map(std::borrow::Cow::into_owned)
+        key::bytes_of(attribute, &value).map(std::borrow::Cow::into_owned)
     };
     let value = bytes(&range.value)?;
     let at = |value: &[u8]| {

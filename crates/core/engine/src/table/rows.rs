@@ -7,14 +7,18 @@ use super::{Row, Table, entry_of, key};
 use crate::snapshot::{QueueRows, Reader, RestoreError};
 
 /// Sections of a table's rows, distinct from those of queues and shards.
-pub(crate) const PART_TABLE: u8 = 0x07;
-pub(crate) const PART_TABLE_ROWS: u8 = 0x08;
+pub(crate) const SECTION_TABLE: u8 = 0x07;
+pub(crate) const SECTION_TABLE_ROWS: u8 = 0x08;
 
 impl Table {
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        rows.put(PART_TABLE, 0, prost::Message::encode_to_vec(&self.config));
+        rows.put(
+            SECTION_TABLE,
+            0,
+            prost::Message::encode_to_vec(&self.config),
+        );
         let items = self.rows.values().map(|row| &row.item);
-        rows.put_all_sliced(PART_TABLE_ROWS, items);
+        rows.put_all_sliced(SECTION_TABLE_ROWS, items);
         self.blobs.encode(rows);
     }
 

@@ -17,21 +17,21 @@ use crate::proto::{
 const SET_BYTES_MAX: usize = 2 * ITEM_BYTES_MAX;
 
 /// The value of a `SET` operand, not yet copied out of the item: a single value, or lists to concatenate.
-type Parts<'a> = Vec<Cow<'a, AttributeValue>>;
+type Fragments<'a> = Vec<Cow<'a, AttributeValue>>;
 
 /// The item after the update.
 pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus> {
     let mut after = before.clone();
     let mut set_bytes = 0;
     for action in &update.set {
-        let parts = evaluate(&action.value, before)?;
+        let fragments = evaluate(&action.value, before)?;
         let path = path_of(action.path.as_ref())?;
         // A later action can discard a value in a list under another index, so its size proves nothing. The gateway bounds those.
         let mut steps = path.steps.iter();
         if steps.all(|step| matches!(step.kind, Some(path_step::Kind::Name(_)))) {
-            for part in &parts {
+            for fragment in &fragments {
                 if set_bytes <= SET_BYTES_MAX {
-                    set_bytes += part.size();
+                    set_bytes += fragment.size();
                 }
             }
             if set_bytes > SET_BYTES_MAX {
@@ -40,7 +40,7 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
                 continue;
             }
         }
-        let value = concatenate(parts).ok_or(WriteStatus::Malformed)?;
+        let value = concatenate(fragments).ok_or(WriteStatus::Malformed)?;
         put(&mut after, path, value)?;
     }
     for action in &update.add {
@@ -61,8 +61,8 @@ pub(super) fn apply(update: &Update, before: &Item) -> Result<Item, WriteStatus>
     Ok(after)
 }
 
-fn concatenate(parts: Parts<'_>) -> Option<AttributeValue> {
-    parts
+fn concatenate(fragments: Fragments<'_>) -> Option<AttributeValue> {
+    fragments
         .into_iter()
         .map(Cow::into_owned)
         .reduce(|mut all, next| {
@@ -106,8 +106,8 @@ fn decode(value: &[u8]) -> Result<AttributeValue, WriteStatus> {
 }
 
 /// Evaluates the value of a `SET` action, whose steps are in postfix order.
-fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Parts<'a>, WriteStatus> {
-    let mut stack: Vec<Parts<'a>> = Vec::new();
+fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Fragments<'a>, WriteStatus> {
+    let mut stack: Vec<Fragments<'a>> = Vec::new();
     let stored = |path| find(item, path).map(|value| vec![Cow::Borrowed(value)]);
     for step in steps {
         let mut take = || stack.pop().ok_or(WriteStatus::Malformed);
@@ -135,9 +135,9 @@ fn evaluate<'a>(steps: &[SetStep], item: &'a Item) -> Result<Parts<'a>, WriteSta
 
 fn combine<'a>(
     operator: SetOperator,
-    mut left: Parts<'a>,
-    right: Parts<'a>,
-) -> Result<Parts<'a>, WriteStatus> {
+    mut left: Fragments<'a>,
+    right: Fragments<'a>,
+) -> Result<Fragments<'a>, WriteStatus> {
     use AttributeValue::{L, N};
     let sum = match (
         operator,

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use levada_types::{LogId, PartitionId, QueueId, Timestamp};
 
 use crate::proto::{CompleteDeletion, TieredObject};
-use crate::snapshot::{QueueRows, RestoreError, Rows, Table, key_part};
+use crate::snapshot::{QueueRows, RestoreError, Rows, Table, key_field};
 use pages::{ObjectIndex, Page};
 
 /// Sections of a shard's rows in a snapshot.
-pub(crate) const PART_KEY: u8 = 0x30;
-const PART_PENDING: u8 = 0x31;
-pub(crate) const PART_OBJECTS: u8 = 0x32;
+pub(crate) const SECTION_KEY: u8 = 0x30;
+const SECTION_PENDING: u8 = 0x31;
+pub(crate) const SECTION_OBJECTS: u8 = 0x32;
 
 /// Delay of a deletion, so that reads in flight can finish.
 const DELETE_DELAY_MS: u64 = 5_000;
@@ -84,13 +84,13 @@ impl ShardTier {
 
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         if let Some(key) = self.key {
-            rows.put(PART_KEY, 0, key.to_vec());
+            rows.put(SECTION_KEY, 0, key.to_vec());
         }
         if let Some(object) = &self.pending {
-            rows.put(PART_PENDING, 0, Page::of(object).encoded());
+            rows.put(SECTION_PENDING, 0, Page::of(object).encoded());
         }
         for page in self.objects.pages() {
-            rows.put(PART_OBJECTS, page.oldest().first, page.encoded());
+            rows.put(SECTION_OBJECTS, page.oldest().first, page.encoded());
         }
     }
 
@@ -99,12 +99,12 @@ impl ShardTier {
         &mut self,
         (partition, log): (PartitionId, LogId),
         end: u64,
-        part: u8,
+        section: u8,
         value: &[u8],
     ) -> Result<(), RestoreError> {
-        match part {
-            PART_KEY => self.key = Some(key_part(value, 0, "object key")?),
-            PART_PENDING => self.pending = Some(Page::decode(partition, log, value)?.oldest()),
+        match section {
+            SECTION_KEY => self.key = Some(key_field(value, 0, "object key")?),
+            SECTION_PENDING => self.pending = Some(Page::decode(partition, log, value)?.oldest()),
             _ => self
                 .objects
                 .load(Page::decode(partition, log, value)?, end)?,
@@ -154,7 +154,7 @@ impl Deletions {
         key: &[u8],
         value: &[u8],
     ) -> Result<(), RestoreError> {
-        let number = |at| key_part(key, at, "deletion").map(u64::from_be_bytes);
+        let number = |at| key_field(key, at, "deletion").map(u64::from_be_bytes);
         let page = Page::decode(partition, QueueId(number(16)?), value)?;
         self.push(Timestamp::from_millis(number(0)?), page);
         Ok(())

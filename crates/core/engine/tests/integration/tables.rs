@@ -14,8 +14,8 @@ use proptest::prelude::*;
 const TABLE: u64 = 5;
 const INDEX: &str = "by-owner";
 
-fn part(name: &str, r#type: proto::KeyType) -> Option<proto::KeyPart> {
-    Some(proto::KeyPart {
+fn key_attribute(name: &str, r#type: proto::KeyType) -> Option<proto::KeyDefinition> {
+    Some(proto::KeyDefinition {
         name: name.into(),
         r#type: r#type.into(),
     })
@@ -23,14 +23,14 @@ fn part(name: &str, r#type: proto::KeyType) -> Option<proto::KeyPart> {
 
 fn config(version: u64, with_index: bool) -> command::Kind {
     let key = proto::KeySchema {
-        hash: part("h", proto::KeyType::String),
-        range: part("r", proto::KeyType::Number),
+        hash: key_attribute("h", proto::KeyType::String),
+        range: key_attribute("r", proto::KeyType::Number),
     };
     let index = proto::IndexConfig {
         name: INDEX.into(),
         key: Some(proto::KeySchema {
-            hash: part("owner", proto::KeyType::String),
-            range: part("r", proto::KeyType::Number),
+            hash: key_attribute("owner", proto::KeyType::String),
+            range: key_attribute("r", proto::KeyType::Number),
         }),
         projection: proto::Projection::KeysOnly.into(),
         included: Vec::new(),
@@ -240,12 +240,12 @@ fn check(node: &Node, model: &Model, rows_max: u64) {
     let all: Vec<Item> = model.values().cloned().collect();
     assert_eq!(sorted(pages(node, query(rows_max))), sorted(all.clone()));
     let segments = (0..3).flat_map(|segment| {
-        let part = proto::QueryTable {
+        let segment_query = proto::QueryTable {
             segment,
             segments: 3,
             ..query(rows_max)
         };
-        pages(node, part)
+        pages(node, segment_query)
     });
     assert_eq!(sorted(segments.collect()), sorted(all.clone()));
     for hash in 0..4_u8 {

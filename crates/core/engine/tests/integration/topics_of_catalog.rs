@@ -341,8 +341,8 @@ impl World {
         }
         let queues = self.subscriptions.iter().filter(|row| row.queue != 0);
         assert_eq!(catalog.queues().count(), queues.count());
-        let parts = catalog.parts_in(PartitionId(2));
-        assert_eq!(parts, self.topics.len());
+        let resource_count = catalog.resource_count_in(PartitionId(2));
+        assert_eq!(resource_count, self.topics.len());
         let before = self.at_ms / 2;
         let old = catalog.subscriptions_pending_since(Timestamp::from_millis(before), 1_000);
         let old: Vec<u64> = old.into_iter().map(|found| found.number).collect();

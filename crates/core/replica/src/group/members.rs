@@ -75,7 +75,7 @@ impl Group {
         };
         let progress = || {
             let index = matched(&self.raft.metrics().borrow_watched());
-            (index, self.parts_taken.load(Ordering::Relaxed))
+            (index, self.snapshot_chunks_sent.load(Ordering::Relaxed))
         };
         let metrics = loop {
             let before = progress();

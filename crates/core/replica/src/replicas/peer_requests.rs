@@ -67,7 +67,7 @@ impl Replicas {
             method::VOTE | method::PRE_VOTE => self.vote(&group, method, body).await,
             method::TRANSFER => transfer(&group, body).await,
             method::READ_INDEX => self.read_index(&group, body).await,
-            method::SNAPSHOT_BEGIN | method::SNAPSHOT_PART
+            method::SNAPSHOT_BEGIN | method::SNAPSHOT_CHUNK
                 if self.receive_limit.space_limit().rejects(partition, true) =>
             {
                 Err(RemoteError::new(refusal::DISK_FULL, "the disk is full"))
@@ -80,12 +80,12 @@ impl Replicas {
                     .begin(from, partition, begin)
                     .map_err(malformed)
             }
-            method::SNAPSHOT_PART => {
+            method::SNAPSHOT_CHUNK => {
                 let bytes = body.len();
-                let part = codec::decode(body, "snapshot part").map_err(malformed)?;
+                let chunk = codec::decode(body, "snapshot part").map_err(malformed)?;
                 let reply = self
                     .incoming
-                    .part(from, partition, part)
+                    .add_chunk(from, partition, chunk)
                     .map_err(malformed)?;
                 let disk = ReceiveLimit::wait_for_disk(|| self.blocks.unwritten_bytes());
                 futures::future::join(self.receive_limit.snapshot(partition, bytes), disk).await;

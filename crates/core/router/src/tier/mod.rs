@@ -4,8 +4,8 @@
 
 mod cache;
 mod objects;
-mod part;
 mod reader;
+mod section;
 mod store;
 
 pub use objects::{TRANSFER_TIMEOUT, pack, unpack, upload, verify};

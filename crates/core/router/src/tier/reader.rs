@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::cache::Cache;
 use super::objects::{TRANSFER_TIMEOUT, verified_chunks};
-use super::part::{Content, Part, Span};
+use super::section::{Content, Section, Span};
 use super::store::{StoreError, TierError, TierStore};
 
 /// Range requests in flight on a node. Read-ahead may use half of them.
@@ -132,13 +132,13 @@ impl Tier {
         let log = QueueId(object.log);
         let (key, next) =
             group.read(|p| (p.object_key(log), p.tiered_object(log, object.last + 1)));
-        let part = |object, span| Part { object, key, span };
+        let section = |object, span| Section { object, key, span };
         let read = async {
-            let whole = lock(&self.cache).get(part(object, Span::Whole).cache_key());
+            let whole = lock(&self.cache).get(section(object, Span::Whole).cache_key());
             let content = match OptionFuture::from(whole).await {
                 Some(Ok(content)) => content,
                 // Also after a failure: the other chunks of a damaged object remain readable.
-                _ => self.fetch(part(object, Span::Header)).await?.await?,
+                _ => self.fetch(section(object, Span::Header)).await?.await?,
             };
             let index = content
                 .chunks
@@ -156,7 +156,7 @@ impl Tier {
                 return Ok(records.clone());
             }
             let chunk = Span::Chunk(content.chunks[index].clone());
-            let download = self.fetch(part(object, chunk)).await?;
+            let download = self.fetch(section(object, chunk)).await?;
             self.prefetch_chunks(object, key, rest, ahead_chunks);
             prefetch_next();
             Ok(download.await?.records[0].clone())
@@ -189,8 +189,8 @@ impl Tier {
     }
 
     /// Returns the cached download of a section, or waits for a permit and starts it.
-    async fn fetch(self: &Arc<Self>, part: Part) -> Result<Download, StoreError> {
-        if let Some(download) = lock(&self.cache).get(part.cache_key()) {
+    async fn fetch(self: &Arc<Self>, section: Section) -> Result<Download, StoreError> {
+        if let Some(download) = lock(&self.cache).get(section.cache_key()) {
             return Ok(download);
         }
         let permit = self
@@ -200,8 +200,8 @@ impl Tier {
             .await
             .map_err(failed)?;
         let mut cache = lock(&self.cache);
-        let started = cache.get(part.cache_key());
-        Ok(started.unwrap_or_else(|| self.start(&mut cache, part, permit, false)))
+        let started = cache.get(section.cache_key());
+        Ok(started.unwrap_or_else(|| self.start(&mut cache, section, permit, false)))
     }
 
     /// Prefetches all of an object for a fast reader if the cache has space, or else its first `chunks_max` chunks.
@@ -212,14 +212,14 @@ impl Tier {
         ahead_bytes: usize,
         chunks_max: usize,
     ) {
-        let part = |span| Part { object, key, span };
+        let section = |span| Section { object, key, span };
         let whole = if ahead_bytes >= object.bytes as usize / WHOLE_OBJECT_RATIO_MAX {
-            self.prefetch(part(Span::Whole))
+            self.prefetch(section(Span::Whole))
         } else {
-            lock(&self.cache).peek(part(Span::Whole).cache_key())
+            lock(&self.cache).peek(section(Span::Whole).cache_key())
         };
         if whole.is_none()
-            && let Some(header) = self.prefetch(part(Span::Header))
+            && let Some(header) = self.prefetch(section(Span::Header))
             && let Some(Ok(header)) = header.now_or_never()
         {
             self.prefetch_chunks(object, key, &header.chunks, chunks_max);
@@ -234,37 +234,37 @@ impl Tier {
         chunks_max: usize,
     ) {
         for span in chunks.iter().take(chunks_max).cloned().map(Span::Chunk) {
-            if self.prefetch(Part { object, key, span }).is_none() {
+            if self.prefetch(Section { object, key, span }).is_none() {
                 break;
             }
         }
     }
 
     /// Like `fetch`, but returns `None` if read-ahead has used up its share of the cache or of the permits.
-    fn prefetch(self: &Arc<Self>, part: Part) -> Option<Download> {
+    fn prefetch(self: &Arc<Self>, section: Section) -> Option<Download> {
         let mut cache = lock(&self.cache);
-        if let Some(download) = cache.peek(part.cache_key()) {
+        if let Some(download) = cache.peek(section.cache_key()) {
             return Some(download);
         }
         if self.downloads.available_permits() <= DOWNLOADS_MAX / 2
-            || !cache.can_prefetch(part.memory_bytes())
+            || !cache.can_prefetch(section.memory_bytes())
         {
             return None;
         }
         let permit = self.downloads.clone().try_acquire_owned().ok()?;
-        Some(self.start(&mut cache, part, permit, true))
+        Some(self.start(&mut cache, section, permit, true))
     }
 
     fn start(
         self: &Arc<Self>,
         cache: &mut Cache<Download>,
-        part: Part,
+        section: Section,
         permit: OwnedSemaphorePermit,
         is_prefetch: bool,
     ) -> Download {
-        let (tier, key, bytes) = (self.clone(), part.cache_key(), part.memory_bytes());
+        let (tier, key, bytes) = (self.clone(), section.cache_key(), section.memory_bytes());
         let task = tokio::spawn(async move {
-            let result = tier.download_part(part).await;
+            let result = tier.download_section(section).await;
             if result.is_err() {
                 lock(&tier.cache).remove(key);
             }
@@ -276,15 +276,15 @@ impl Tier {
         download
     }
 
-    async fn download_part(&self, part: Part) -> Result<Content, StoreError> {
-        let (key, range) = (part.object.key(), part.range());
+    async fn download_section(&self, section: Section) -> Result<Content, StoreError> {
+        let (key, range) = (section.object.key(), section.range());
         let response = timeout(DOWNLOAD_TIMEOUT, self.store()?.get(&key, range)).await;
         let bytes = response.unwrap_or(Err(StoreError::TimedOut))?;
         self.stats
             .downloaded_bytes
             .fetch_add(bytes.len() as u64, Relaxed);
         self.blocking
-            .run(move || part.decode(bytes))
+            .run(move || section.decode(bytes))
             .await
             .map_err(failed)?
     }

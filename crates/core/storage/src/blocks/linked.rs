@@ -72,7 +72,7 @@ impl LinkedBlock {
             return None;
         }
         let mut table = vec![0, 0, 0, 0, runs.len() as u8];
-        let mut parts = vec![(0, 0, 0); records.len()];
+        let mut slices = vec![(0, 0, 0); records.len()];
         for (span, (at, run)) in (0_u8..).zip(runs) {
             let start = run[0].range.start;
             table.put_u64(at.offset);
@@ -85,12 +85,12 @@ impl LinkedBlock {
                 if let Ok(slot) =
                     records.binary_search_by_key(&origin.position, |(position, _)| *position)
                 {
-                    parts[slot] = (span, origin.range.start - start, origin.range.len() as u32);
+                    slices[slot] = (span, origin.range.start - start, origin.range.len() as u32);
                 }
             }
         }
         let (mut stored, mut crc, mut bytes) = (Vec::with_capacity(records.len() + 1), 0, 0);
-        for ((position, record), (span, offset, len)) in records.iter().zip(parts) {
+        for ((position, record), (span, offset, len)) in records.iter().zip(slices) {
             let split = record.len().checked_sub(len as usize)?;
             stored.push((*position, record.slice(..split)));
             crc = crc32c::crc32c_append(crc, &record[split..]);

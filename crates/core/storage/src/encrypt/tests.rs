@@ -134,12 +134,12 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     fill(&data);
     assert!(shows(dir.path(), SECRET));
     // Interrupted while the copies are written: the originals remain valid.
-    let parts = DataDir::parts(dir.path());
+    let stores = DataDir::store_dirs(dir.path());
     let reported = std::cell::RefCell::new(Vec::new());
     let progress = |percent: usize| reported.borrow_mut().push(percent);
     copy(
         dir.path(),
-        &parts,
+        &stores,
         &Arc::new(Seal::new(&[9; 32])),
         &progress,
     )
@@ -154,7 +154,7 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     assert!(!shows(dir.path(), SECRET) && !shows(dir.path(), b"a name"));
     // Interrupted while the copies are installed: the next start installs the rest.
     std::fs::create_dir(dir.path().join(WORK_DIR)).unwrap();
-    std::fs::rename(&parts[2], dir.path().join(WORK_DIR).join("checkpoints")).unwrap();
+    std::fs::rename(&stores[2], dir.path().join(WORK_DIR).join("checkpoints")).unwrap();
     drop(data);
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(Some(&keys(1, None))).unwrap();

@@ -125,9 +125,9 @@ fn open_succeeds_after_interrupted_first_start() {
 fn used(path: &Path) -> NodeId {
     let mut data = DataDir::open(path).unwrap();
     data.set_cluster(7, "a").unwrap();
-    for part in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, TLS_DIR] {
-        std::fs::create_dir_all(path.join(part)).unwrap();
-        std::fs::write(path.join(part).join("file"), part).unwrap();
+    for subdir in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, TLS_DIR] {
+        std::fs::create_dir_all(path.join(subdir)).unwrap();
+        std::fs::write(path.join(subdir).join("file"), subdir).unwrap();
     }
     std::fs::create_dir_all(path.join("lost+found")).unwrap();
     for file in KEY_FILES {
@@ -142,10 +142,10 @@ fn expect_set_aside(path: &Path, was: NodeId, aside: &Path) {
     let new = DataDir::open(path).unwrap();
     assert_ne!(new.node_id(), was);
     assert_eq!(new.node().cluster_id, None);
-    for part in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR] {
-        let kept = std::fs::read_to_string(aside.join(part).join("file"));
-        assert_eq!(kept.unwrap(), part);
-        assert!(!path.join(part).join("file").exists());
+    for subdir in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR] {
+        let kept = std::fs::read_to_string(aside.join(subdir).join("file"));
+        assert_eq!(kept.unwrap(), subdir);
+        assert!(!path.join(subdir).join("file").exists());
     }
     let kept = std::fs::read_to_string(aside.join(NODE_FILE)).unwrap();
     assert!(kept.contains(&was.0.to_string()), "{kept}");
@@ -169,19 +169,19 @@ fn set_aside_moves_data_to_subdirectory_and_creates_new_node() {
 /// The process can crash before any step, and the file system determines the order of the entries.
 #[test]
 fn open_resumes_an_interrupted_set_aside() {
-    const PARTS: [&str; 5] = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, "notes"];
-    for moved in 0..=PARTS.len() + 1 {
+    const ENTRIES: [&str; 5] = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR, "notes"];
+    for moved in 0..=ENTRIES.len() + 1 {
         let dir = tempfile::tempdir().unwrap();
         let was = used(dir.path());
         aside::begin(dir.path(), NODE_FILE).unwrap();
-        for part in PARTS.iter().take(moved) {
+        for subdir in ENTRIES.iter().take(moved) {
             std::fs::rename(
-                dir.path().join(part),
-                dir.path().join("set-aside").join(part),
+                dir.path().join(subdir),
+                dir.path().join("set-aside").join(subdir),
             )
             .unwrap();
         }
-        if moved > PARTS.len() {
+        if moved > ENTRIES.len() {
             make_node(&dir.path().join(NODE_FILE)).unwrap();
         }
         assert_eq!(DataDir::peek(dir.path()).unwrap(), None);
@@ -217,9 +217,9 @@ fn data_directory_is_accessible_only_to_its_owner() {
     let path = dir.path().join("data");
     used(&path);
     let everything = || {
-        let parts = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR].map(|part| path.join(part));
+        let stores = [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR].map(|subdir| path.join(subdir));
         assert_eq!((mode(&path), mode(&path.join(NODE_FILE))), (0o700, 0o600));
-        assert_eq!(parts.map(|part| mode(&part)), [0o700; 3]);
+        assert_eq!(stores.map(|subdir| mode(&subdir)), [0o700; 3]);
     };
     everything();
     // The modes that version 0.1.0 used.

@@ -111,13 +111,13 @@ impl Appender {
         let whole = len - len % PAGE_BYTES;
         // Padding that extends the file would be mistaken for corruption, and only a buffered write can cover a partial
         // page.
-        let (direct_part, cached_part) = if padded_end <= self.size {
+        let (direct_bytes, buffered_bytes) = if padded_end <= self.size {
             (&*pages, &[][..])
         } else {
             pages[..len].split_at(whole)
         };
-        if !direct_part.is_empty() {
-            match direct.write_at(direct_part, first) {
+        if !direct_bytes.is_empty() {
+            match direct.write_at(direct_bytes, first) {
                 // A file system that requires a larger alignment reports that only on the write.
                 Err(e) if e.kind() == io::ErrorKind::InvalidInput => {
                     self.direct = None;
@@ -126,8 +126,8 @@ impl Appender {
                 written => written?,
             }
         }
-        if !cached_part.is_empty() {
-            self.file.write_at(cached_part, first + whole as u64)?;
+        if !buffered_bytes.is_empty() {
+            self.file.write_at(buffered_bytes, first + whole as u64)?;
         }
         pages.copy_within(whole..len, 0);
         self.end = Some(offset + bytes.len() as u64);

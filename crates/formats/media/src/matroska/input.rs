@@ -22,9 +22,9 @@ impl Input {
     /// Copies as many leading bytes as are available into `front`, and returns the count.
     pub(super) fn peek(&self, front: &mut [u8]) -> usize {
         let mut filled = 0;
-        for part in &self.0 {
-            let count = part.len().min(front.len() - filled);
-            front[filled..filled + count].copy_from_slice(&part[..count]);
+        for chunk in &self.0 {
+            let count = chunk.len().min(front.len() - filled);
+            front[filled..filled + count].copy_from_slice(&chunk[..count]);
             filled += count;
             if filled == front.len() {
                 break;
@@ -35,9 +35,9 @@ impl Input {
 
     /// Consumes up to `bytes_max` contiguous bytes.
     pub(super) fn take(&mut self, bytes_max: u64) -> Option<Bytes> {
-        let part = self.0.front_mut()?;
-        if part.len() as u64 > bytes_max {
-            return Some(part.split_to(bytes_max as usize));
+        let chunk = self.0.front_mut()?;
+        if chunk.len() as u64 > bytes_max {
+            return Some(chunk.split_to(bytes_max as usize));
         }
         self.0.pop_front()
     }
@@ -45,12 +45,12 @@ impl Input {
     /// Discards `count` bytes.
     pub(super) fn skip(&mut self, mut count: usize) {
         while count > 0
-            && let Some(part) = self.0.front_mut()
+            && let Some(chunk) = self.0.front_mut()
         {
-            let here = part.len().min(count);
-            part.advance(here);
+            let here = chunk.len().min(count);
+            chunk.advance(here);
             count -= here;
-            if part.is_empty() {
+            if chunk.is_empty() {
                 self.0.pop_front();
             }
         }

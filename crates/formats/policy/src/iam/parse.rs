@@ -55,7 +55,7 @@ pub(super) fn parse(text: &str) -> Result<Policy, PolicyError> {
 
 /// The elements of a statement that were parsed so far.
 #[derive(Default)]
-struct Parts {
+struct StatementElements {
     sid: Option<String>,
     denies: Option<bool>,
     principals: Option<Listed<Principals>>,
@@ -69,7 +69,7 @@ fn statement(number: usize, json: &Json, variables: bool) -> Result<Statement, P
     let Json::Object(elements) = json else {
         return Err(invalid("expected a JSON object".to_owned()));
     };
-    let mut parts = Parts::default();
+    let mut parts = StatementElements::default();
     for (name, value) in elements {
         parts.take(name, value, variables).map_err(invalid)?;
     }
@@ -85,7 +85,7 @@ fn statement(number: usize, json: &Json, variables: bool) -> Result<Statement, P
     })
 }
 
-impl Parts {
+impl StatementElements {
     fn take(&mut self, name: &str, value: &Json, variables: bool) -> Result<(), String> {
         // Actions support only wildcards. Resources also support variables.
         let actions = Syntax {

@@ -47,14 +47,14 @@ impl FromStr for TopicName {
 }
 
 /// The fields of an ARN that SNS uses.
-struct Parts<'a> {
+struct ArnFields<'a> {
     region: Region,
     account: AccountId,
     resource: &'a str,
 }
 
 /// Splits an ARN of `service` into fields. Errors name the request parameter `parameter`.
-fn parts<'a>(text: &'a str, service: &str, parameter: &str) -> Result<Parts<'a>, SnsError> {
+fn split_arn<'a>(text: &'a str, service: &str, parameter: &str) -> Result<ArnFields<'a>, SnsError> {
     let elements: Vec<&str> = text.splitn(ARN_PARTS, ':').collect();
     let &[arn, partition, its_service, region, account, resource] = elements.as_slice() else {
         let reason = format!(
@@ -79,7 +79,7 @@ fn parts<'a>(text: &'a str, service: &str, parameter: &str) -> Result<Parts<'a>,
     if its_service != service {
         return Err(invalid());
     }
-    Ok(Parts {
+    Ok(ArnFields {
         region: its_region.map_err(|_| invalid())?,
         account: account.parse().map_err(|_| invalid())?,
         resource,
@@ -100,7 +100,7 @@ pub struct TopicArn {
 impl TopicArn {
     /// Parses the value of the request parameter `parameter`.
     pub fn parse(text: &str, parameter: &str) -> Result<Self, SnsError> {
-        let parts = parts(text, "sns", parameter)?;
+        let parts = split_arn(text, "sns", parameter)?;
         let name = parts.resource.parse();
         Ok(Self {
             region: parts.region,
@@ -142,7 +142,7 @@ impl SubscriptionArn {
                 "no value for required parameter",
             ));
         }
-        let resource = parts(text, "sns", PARAMETER)?.resource;
+        let resource = split_arn(text, "sns", PARAMETER)?.resource;
         let no_id = || SnsError::invalid_parameter("SubscriptionId");
         let (_, id) = resource.split_once(':').ok_or_else(no_id)?;
         if !is_uuid(id) {
@@ -176,8 +176,8 @@ fn platform_resource<'a>(
     parameter: &str,
     kind: &str,
     segments: usize,
-) -> Result<(Parts<'a>, Vec<&'a str>), SnsError> {
-    let parts = parts(text, "sns", parameter)?;
+) -> Result<(ArnFields<'a>, Vec<&'a str>), SnsError> {
+    let parts = split_arn(text, "sns", parameter)?;
     let found: Vec<&str> = parts.resource.split('/').collect();
     if found.len() != segments {
         let reason = "Wrong number of slashes in relative portion of the ARN.";

@@ -20,17 +20,17 @@ impl<'a> ResourceFilter<'a> {
 
     /// A text that every matching ARN contains.
     pub(super) fn substring(self) -> &'a str {
-        let unqualified = Parts::parse(self.0).map_or(self.0, |parts| parts.path);
+        let unqualified = ParsedArn::parse(self.0).map_or(self.0, |parts| parts.path);
         unqualified.rsplit([':', '/']).next().unwrap_or_default()
     }
 
     fn matches(self, arn: &str) -> bool {
-        let Some(parts) = Parts::parse(arn) else {
+        let Some(parts) = ParsedArn::parse(arn) else {
             return false;
         };
         let (parent, name) = parts.path.rsplit_once('/').unwrap_or(("", parts.path));
         let group = (parts.kind == "schedule").then_some(parent);
-        match Parts::parse(self.0) {
+        match ParsedArn::parse(self.0) {
             Some(own) if own.scope != parts.scope => false,
             Some(own) if own.kind == "schedule-group" && group == Some(own.path) => true,
             Some(own) => (own.kind, own.path) == (parts.kind, parts.path),
@@ -40,7 +40,7 @@ impl<'a> ResourceFilter<'a> {
 }
 
 /// An ARN without the version, alias, stream or consumer of its resource.
-struct Parts<'a> {
+struct ParsedArn<'a> {
     /// The text up to the account.
     scope: &'a str,
     /// Such as `function`. Empty for a queue, topic or bucket.
@@ -49,7 +49,7 @@ struct Parts<'a> {
     path: &'a str,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> ParsedArn<'a> {
     fn parse(arn: &'a str) -> Option<Self> {
         let mut fields = arn.strip_prefix("arn:")?.splitn(5, ':');
         let (service, resource) = (fields.nth(1)?, fields.nth(2)?);

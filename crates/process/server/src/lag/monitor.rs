@@ -42,7 +42,10 @@ impl Monitor {
     }
 
     pub(super) fn write_metrics(&self, page: &mut Page) {
-        let (is_leader, latest) = (self.broker.leads_part(PartitionId::CATALOG), self.latest());
+        let (is_leader, latest) = (
+            self.broker.is_leader_of(PartitionId::CATALOG),
+            self.latest(),
+        );
         match &*latest {
             Some((at, samples)) if is_leader && at.elapsed() < SAMPLES_AGE_MAX => {
                 samples.write(page);
@@ -54,7 +57,7 @@ impl Monitor {
     pub(super) async fn run(&self, host: &Host) -> Infallible {
         let (broker, meter) = (&self.broker, LagMeter::new(&self.broker));
         loop {
-            if !broker.leads_part(PartitionId::CATALOG) {
+            if !broker.is_leader_of(PartitionId::CATALOG) {
                 *self.latest() = None;
                 broker.until_leading(PartitionId::CATALOG).await;
             }

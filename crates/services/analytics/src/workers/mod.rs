@@ -49,7 +49,7 @@ impl Routes for Applications {
         // A step must finish even after it has made its application idle, so only the loss of leadership cancels it.
         let deposed = async {
             versions.cancel_on_stop(std::future::pending()).await;
-            if broker.leads_part(PartitionId::CATALOG) {
+            if broker.is_leader_of(PartitionId::CATALOG) {
                 std::future::pending().await
             }
         };

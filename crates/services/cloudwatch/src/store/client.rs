@@ -139,7 +139,7 @@ impl Metrics {
     }
 
     pub(crate) fn is_owner(&self) -> bool {
-        self.broker.leads_part(self.broker.home_of(OWNER_KEY))
+        self.broker.is_leader_of(self.broker.home_of(OWNER_KEY))
     }
 
     pub(crate) async fn becomes_owner(&self, within: Duration) -> bool {

@@ -57,7 +57,7 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
         let parts = counts.remove(&queue.id).unwrap_or_default();
         let Some(counts) = parts
             .iter()
-            .map(|part| part.holds)
+            .map(|part| part.stats)
             .collect::<Option<Vec<_>>>()
         else {
             // A sum over only the available partitions would be too low.
@@ -67,7 +67,8 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
             }
             continue;
         };
-        let sum = |of: fn(&levada_broker::PartHolds) -> u64| counts.iter().map(of).sum::<u64>();
+        let sum =
+            |of: fn(&levada_broker::PartitionStats) -> u64| counts.iter().map(of).sum::<u64>();
         let (ready, in_flight) = (
             sum(|part| part.counts.ready),
             sum(|part| part.counts.in_flight),

@@ -20,7 +20,7 @@ use crate::codec::{
 };
 
 /// The writes for one partition: the tables, the writes, and for each write the index of its table.
-type Part = (Vec<Arc<Table>>, Vec<ItemWrite>, Vec<usize>);
+type PartitionWrites = (Vec<Arc<Table>>, Vec<ItemWrite>, Vec<usize>);
 
 /// Items per read from a partition. 25 items of the maximum size fit in one response between nodes.
 const ITEMS_AT_ONCE: usize = 25;
@@ -102,12 +102,12 @@ pub(super) async fn write(
     cx: &Context<'_>,
     request: BatchWriteItemRequest,
 ) -> Result<BatchWriteItemResponse, Failure> {
-    let mut parts: BTreeMap<u32, Part> = BTreeMap::new();
+    let mut by_partition: BTreeMap<u32, PartitionWrites> = BTreeMap::new();
     let mut size = EncodedSize::default();
     for (name, writes) in request.request_items.unwrap_or_default() {
         let table = cx.table(Some(&name)).await?;
         let mut seen = BTreeSet::new();
-        let (tables, all, of_table) = parts.entry(table.row.partition).or_default();
+        let (tables, all, of_table) = by_partition.entry(table.row.partition).or_default();
         for write in writes {
             let write = match (write.put_request, write.delete_request) {
                 (Some(put), _) => put_of(&table, &put.item.unwrap_or_default())?,
@@ -130,7 +130,7 @@ pub(super) async fn write(
         tables.push(table);
     }
     let mut units: BTreeMap<String, f64> = BTreeMap::new();
-    for (tables, writes, of_table) in parts.into_values() {
+    for (tables, writes, of_table) in by_partition.into_values() {
         let actions: Vec<_> = writes.iter().map(|write| write.action.clone()).collect();
         let writes = WriteItems {
             writes,

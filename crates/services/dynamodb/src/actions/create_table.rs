@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_engine::proto::{
-    IndexConfig, IndexRow, KeyPart, KeySchema, KeyType, Projection, TableRow, TableSizeReply,
+    IndexConfig, IndexRow, KeyDefinition, KeySchema, KeyType, Projection, TableRow, TableSizeReply,
     Throughput,
 };
 use levada_host::{Failure, random};
@@ -73,7 +73,7 @@ fn row_of(cx: &Context<'_>, request: &CreateTableRequest) -> Result<TableRow, Dy
         .filter_map(|index| index.config.as_ref()?.key.as_ref());
     let mut used: Vec<&str> = std::iter::once(&key)
         .chain(keys)
-        .flat_map(super::keys::parts)
+        .flat_map(super::keys::key_attributes)
         .map(|part| part.name.as_str())
         .collect();
     used.sort_unstable();
@@ -182,7 +182,7 @@ fn key_of(
                 defined.join(", ")
             )));
         };
-        parts[n] = Some(KeyPart {
+        parts[n] = Some(KeyDefinition {
             name,
             r#type: (*of).into(),
         });

@@ -33,17 +33,17 @@ pub(super) fn describe(
         .indexes
         .iter()
         .filter_map(|index| index.config.as_ref()?.key.as_ref());
-    for part in std::iter::once(&own)
+    for attribute in std::iter::once(&own)
         .chain(of_indexes)
-        .flat_map(keys::parts)
+        .flat_map(keys::key_attributes)
     {
         if !definitions
             .iter()
-            .any(|has| has.attribute_name == part.name)
+            .any(|has| has.attribute_name == attribute.name)
         {
             definitions.push(AttributeDefinition {
-                attribute_name: part.name.clone(),
-                attribute_type: scalar(keys::type_name(part.r#type())),
+                attribute_name: attribute.name.clone(),
+                attribute_type: scalar(keys::type_name(attribute.r#type())),
             });
         }
     }
@@ -96,10 +96,10 @@ fn scalar(name: &str) -> ScalarType {
 
 fn elements(key: &KeySchema) -> Vec<KeySchemaElement> {
     let kinds = [KeyType::Hash, KeyType::Range];
-    let elements = keys::parts(key)
+    let elements = keys::key_attributes(key)
         .zip(kinds)
-        .map(|(part, key_type)| KeySchemaElement {
-            attribute_name: part.name.clone(),
+        .map(|(attribute, key_type)| KeySchemaElement {
+            attribute_name: attribute.name.clone(),
             key_type,
         });
     elements.collect()

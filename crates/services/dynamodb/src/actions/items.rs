@@ -69,7 +69,7 @@ fn returned(values: ReturnValues) -> i32 {
 /// The attributes of an item that are its key.
 pub(super) fn key_of(table: &Table, item: &Item) -> bytes::Bytes {
     let schema = keys::schema(table);
-    let parts = keys::parts(&schema);
+    let parts = keys::key_attributes(&schema);
     let found = parts.filter_map(|part| item.get_key_value(&part.name));
     let key: Item = found
         .map(|(name, value)| (name.clone(), value.clone()))
@@ -150,7 +150,7 @@ pub(super) async fn update(
     cx: &Context<'_>,
     request: UpdateItemRequest,
 ) -> Result<WriteItemResponse, Failure> {
-    let (condition, update) = request.parts()?;
+    let (condition, update) = request.parse_expressions()?;
     let table = cx.table(request.table_name.as_deref()).await?;
     let key = request.key.as_ref().cloned().unwrap_or_default();
     keys::check_key(&table, &key)?;

@@ -1,7 +1,7 @@
 //! Checks the items and keys of a request against the key schema of its table.
 
 use levada_broker::Table;
-use levada_engine::proto::{IndexConfig, KeyPart, KeySchema, KeyType};
+use levada_engine::proto::{IndexConfig, KeyDefinition, KeySchema, KeyType};
 use levada_types::attribute::item_size;
 use levada_types::limits::{HASH_KEY_BYTES_MAX, ITEM_BYTES_MAX, RANGE_KEY_BYTES_MAX};
 use levada_types::{AttributeValue, Item};
@@ -10,7 +10,7 @@ use super::refusal;
 use crate::codec::DynamoDbError;
 
 /// The attributes of a key: the hash key and the optional range key.
-pub(super) fn parts(key: &KeySchema) -> impl Iterator<Item = &KeyPart> {
+pub(super) fn key_attributes(key: &KeySchema) -> impl Iterator<Item = &KeyDefinition> {
     key.hash.iter().chain(&key.range)
 }
 
@@ -46,7 +46,7 @@ pub(super) const fn type_name(of: KeyType) -> &'static str {
 /// Validates a complete item against the table's key schema and limits.
 pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError> {
     let schema = schema(table);
-    for part in parts(&schema) {
+    for part in key_attributes(&schema) {
         let Some(value) = item.get(&part.name) else {
             return Err(DynamoDbError::invalid(format_args!(
                 "Missing the key {} in the item",
@@ -77,7 +77,7 @@ pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError
 /// Checks that `key` has exactly the attributes of the table's key.
 pub(super) fn check_key(table: &Table, key: &Item) -> Result<(), DynamoDbError> {
     let schema = schema(table);
-    if !has_exactly(key, parts(&schema)) {
+    if !has_exactly(key, key_attributes(&schema)) {
         return Err(DynamoDbError::validation(
             "The provided key element does not match the schema",
         ));
@@ -92,11 +92,11 @@ pub(super) fn check_start(
     start: &Item,
 ) -> Result<(), DynamoDbError> {
     let schema = schema(table);
-    let mut all: Vec<&KeyPart> = parts(&schema).collect();
+    let mut all: Vec<&KeyDefinition> = key_attributes(&schema).collect();
     for part in index
         .iter()
         .filter_map(|index| index.key.as_ref())
-        .flat_map(parts)
+        .flat_map(key_attributes)
     {
         if !all.iter().any(|has| has.name == part.name) {
             all.push(part);
@@ -110,7 +110,7 @@ pub(super) fn check_start(
     ))
 }
 
-fn has_exactly<'a>(key: &Item, parts: impl Iterator<Item = &'a KeyPart>) -> bool {
+fn has_exactly<'a>(key: &Item, parts: impl Iterator<Item = &'a KeyDefinition>) -> bool {
     let mut count = 0;
     for part in parts {
         let fits = key
@@ -129,7 +129,7 @@ fn check_sizes(schema: &KeySchema, item: &Item) -> Result<(), DynamoDbError> {
         ("hashkey", HASH_KEY_BYTES_MAX),
         ("rangekey", RANGE_KEY_BYTES_MAX),
     ];
-    for (part, (kind, bytes_max)) in parts(schema).zip(bounds) {
+    for (part, (kind, bytes_max)) in key_attributes(schema).zip(bounds) {
         let (length, empty) = match item.get(&part.name) {
             Some(AttributeValue::S(text)) => (text.len(), "string"),
             Some(AttributeValue::B(bytes)) => (bytes.len(), "binary"),
@@ -156,7 +156,7 @@ pub(super) fn check_updated<'a>(
     mut updated: impl Iterator<Item = &'a str>,
 ) -> Result<(), DynamoDbError> {
     let schema = schema(table);
-    let of_key = updated.find(|name| parts(&schema).any(|part| part.name == *name));
+    let of_key = updated.find(|name| key_attributes(&schema).any(|part| part.name == *name));
     match of_key {
         Some(name) => Err(DynamoDbError::invalid(format_args!(
             "Cannot update attribute {name}. This attribute is part of the key"

@@ -15,7 +15,7 @@ use super::size::{EncodedSize, page_rows_max};
 use super::{convert, keys};
 use crate::codec::expression::{KeyQuery, RangeTest};
 use crate::codec::{
-    DynamoDbError, EncodedItem, PageParts, PageResponse, QueryRequest, ScanRequest,
+    DynamoDbError, EncodedItem, PageExpressions, PageResponse, QueryRequest, ScanRequest,
 };
 
 /// The parameters that `Query` and `Scan` have in common.
@@ -46,7 +46,7 @@ pub(super) async fn query(
     let schema = index.and_then(|index| index.key.as_ref()).unwrap_or(&own);
     let hash = schema.hash.as_ref().map_or("", |part| &part.name);
     let range = schema.range.as_ref().map(|part| part.name.as_str());
-    let parts = request.parts(hash, range)?;
+    let parts = request.parse_expressions(hash, range)?;
     if let Some(chosen) = &parts.keys {
         check_types(schema, chosen)?;
     }
@@ -66,7 +66,7 @@ pub(super) async fn query(
 }
 
 pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageResponse, Failure> {
-    let parts = request.parts()?;
+    let parts = request.parse_expressions()?;
     let table = table_of(
         cx,
         request.table_name.as_deref(),
@@ -112,7 +112,7 @@ async fn page(
     cx: &Context<'_>,
     table: &Arc<Table>,
     index: Option<&IndexConfig>,
-    parts: PageParts,
+    parts: PageExpressions,
     asked: Asked<'_>,
     more: impl FnOnce(&mut QueryTable) + Send,
 ) -> Result<PageResponse, Failure> {

@@ -16,8 +16,8 @@ pub(super) struct EncodedSize(usize);
 
 impl EncodedSize {
     /// Counts a read or a write, and fails once the total exceeds the limit.
-    pub(super) fn add(&mut self, part: &impl Message) -> Result<(), DynamoDbError> {
-        self.0 += part.encoded_len();
+    pub(super) fn add(&mut self, message: &impl Message) -> Result<(), DynamoDbError> {
+        self.0 += message.encoded_len();
         if self.0 > ENCODED_BYTES_MAX {
             return Err(DynamoDbError::validation(format!(
                 "The request exceeds {} MiB with its expressions and numbers expanded; split it into smaller requests",

@@ -47,7 +47,7 @@ pub(super) async fn write(
     let mut bytes = 0;
     let mut size = EncodedSize::default();
     for one in request.transact_items.iter().flatten() {
-        let (table, write) = write_of_part(cx, one, &mut bytes).await?;
+        let (table, write) = to_item_write(cx, one, &mut bytes).await?;
         if !seen.insert((write.table, write.key.clone())) {
             return Err(DynamoDbError::validation(
                 "Transaction request cannot include multiple operations on one item",
@@ -128,21 +128,21 @@ fn by_table<'a>(units: impl Iterator<Item = (&'a Arc<Table>, f64)>) -> Vec<Consu
     sums
 }
 
-async fn write_of_part(
+async fn to_item_write(
     cx: &Context<'_>,
     one: &TransactWriteItem,
     bytes: &mut usize,
 ) -> Result<(Arc<Table>, ItemWrite), Failure> {
-    let part = one.part()?;
+    let parsed = one.parse()?;
     // IAM has no transaction actions: each write requires the permission for its own action.
-    let cx = cx.doing(match part.action {
+    let cx = cx.doing(match parsed.action {
         TransactAction::Check(_) => "ConditionCheckItem",
         TransactAction::Put(_) => "PutItem",
         TransactAction::Delete(_) => "DeleteItem",
         TransactAction::Update(..) => "UpdateItem",
     });
-    let table = cx.table(Some(part.table)).await?;
-    let (item, action) = match part.action {
+    let table = cx.table(Some(parsed.table)).await?;
+    let (item, action) = match parsed.action {
         TransactAction::Put(item) => {
             keys::check_item(&table, item)?;
             (item, item_write::Action::Put(encode_item(item)))
@@ -159,9 +159,9 @@ async fn write_of_part(
     }
     *bytes += item_size(item);
     let write = ItemWrite {
-        condition: convert::condition(part.condition),
+        condition: convert::condition(parsed.condition),
         action: Some(action),
-        item_on_failure: part.item_on_failure,
+        item_on_failure: parsed.item_on_failure,
         ..write_of(&table, item)
     };
     Ok((table, write))

@@ -83,8 +83,8 @@ fn edited(
         ));
     }
     let mut definitions = definitions_of(request.attribute_definitions.as_deref());
-    for part in keys::parts(&keys::schema(table)) {
-        definitions.insert(part.name.clone(), part.r#type());
+    for attribute in keys::key_attributes(&keys::schema(table)) {
+        definitions.insert(attribute.name.clone(), attribute.r#type());
     }
     for update in updates {
         change_index(&mut row, update, &definitions)?;

@@ -184,7 +184,7 @@ write_input! {
 
 impl UpdateItemRequest {
     /// Parses the condition and the update.
-    pub fn parts(&self) -> Result<(Vec<ConditionStep>, Update), DynamoDbError> {
+    pub fn parse_expressions(&self) -> Result<(Vec<ConditionStep>, Update), DynamoDbError> {
         let mut variables = self.variables()?;
         let update = match &self.update_expression {
             Some(text) => variables.update(Some(text))?,

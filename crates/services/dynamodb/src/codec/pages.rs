@@ -120,7 +120,7 @@ macro_rules! page_input {
 
 /// The parsed expressions of a query or scan.
 #[derive(Clone, Debug, PartialEq)]
-pub struct PageParts {
+pub struct PageExpressions {
     /// The key condition. `None` for a scan.
     pub keys: Option<KeyQuery>,
     /// The filter.
@@ -145,7 +145,11 @@ page_input! {
 
 impl QueryRequest {
     /// Parses the expressions for a table or an index with these keys.
-    pub fn parts(&self, hash: &str, range: Option<&str>) -> Result<PageParts, DynamoDbError> {
+    pub fn parse_expressions(
+        &self,
+        hash: &str,
+        range: Option<&str>,
+    ) -> Result<PageExpressions, DynamoDbError> {
         let mut variables = self.variables()?;
         let keys = match (&self.key_condition_expression, &self.key_conditions) {
             (Some(text), _) => {
@@ -178,7 +182,7 @@ impl QueryRequest {
                 )));
             }
         }
-        Ok(PageParts {
+        Ok(PageExpressions {
             keys: Some(keys),
             filter,
             projection,
@@ -254,7 +258,7 @@ page_input! {
 
 impl ScanRequest {
     /// Parses the filter and the projection.
-    pub fn parts(&self) -> Result<PageParts, DynamoDbError> {
+    pub fn parse_expressions(&self) -> Result<PageExpressions, DynamoDbError> {
         let mut variables = self.variables()?;
         let filter = match &self.filter_expression {
             Some(text) => variables.condition("FilterExpression", Some(text))?,
@@ -265,7 +269,7 @@ impl ScanRequest {
         };
         let projection = self.projection(&mut variables)?;
         variables.finish()?;
-        Ok(PageParts {
+        Ok(PageExpressions {
             keys: None,
             filter,
             projection,

@@ -297,12 +297,12 @@ macro_rules! transact_input {
                 )
             }
 
-            fn part<'a>(
+            fn parse<'a>(
                 &'a self,
                 action: TransactAction<'a>,
                 condition: Vec<ConditionStep>,
-            ) -> TransactPart<'a> {
-                TransactPart {
+            ) -> ParsedWrite<'a> {
+                ParsedWrite {
                     table: super::table_name(self.table_name.as_deref()),
                     action,
                     condition,
@@ -378,7 +378,7 @@ pub enum TransactAction<'a> {
 
 /// A transaction write with its expressions parsed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct TransactPart<'a> {
+pub struct ParsedWrite<'a> {
     /// The table's name.
     pub table: &'a str,
     /// The action on the item.
@@ -391,7 +391,7 @@ pub struct TransactPart<'a> {
 
 impl TransactWriteItem {
     /// Parses the write's expressions.
-    pub fn part(&self) -> Result<TransactPart<'_>, DynamoDbError> {
+    pub fn parse(&self) -> Result<ParsedWrite<'_>, DynamoDbError> {
         const WHAT: &str = "ConditionExpression";
         static NONE: Item = Item::new();
         fn given(item: &Option<Item>) -> &Item {
@@ -402,7 +402,7 @@ impl TransactWriteItem {
                 let mut variables = $one.variables()?;
                 let steps = variables.condition(WHAT, $one.condition_expression.as_deref())?;
                 variables.finish()?;
-                Ok($one.part(TransactAction::$action(given(&$one.$member)), steps))
+                Ok($one.parse(TransactAction::$action(given(&$one.$member)), steps))
             }};
         }
         match (&self.condition_check, &self.put, &self.delete, &self.update) {
@@ -414,7 +414,7 @@ impl TransactWriteItem {
                 let update = variables.update(one.update_expression.as_deref())?;
                 let steps = variables.condition(WHAT, one.condition_expression.as_deref())?;
                 variables.finish()?;
-                Ok(one.part(TransactAction::Update(given(&one.key), update), steps))
+                Ok(one.parse(TransactAction::Update(given(&one.key), update), steps))
             }
             _ => Err(DynamoDbError::validation(
                 "TransactItems can only contain one of Check, Put, Update or Delete",

@@ -120,7 +120,7 @@ async fn flush_and_prune(host: &Host, dispatcher: &Dispatcher) -> Infallible {
 async fn clean_up_periodically(broker: &Broker) -> Infallible {
     loop {
         sleep(CLEANUP_INTERVAL).await;
-        if broker.leads_part(PartitionId::CATALOG)
+        if broker.is_leader_of(PartitionId::CATALOG)
             && let Err(error) = clean_up(broker).await
         {
             debug!(%error, "failed to delete the state of removed rules and targets");

@@ -185,7 +185,7 @@ impl Dispatcher {
 
     /// Whether this node owns the function.
     pub(crate) fn is_local(&self, key: &str) -> bool {
-        self.broker.leads_part(self.broker.home_of(key))
+        self.broker.is_leader_of(self.broker.home_of(key))
     }
 
     /// Whether a job that was just assigned to a worker of `group` may be tagged from the local catalog. A function host selects

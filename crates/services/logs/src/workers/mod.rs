@@ -63,7 +63,7 @@ impl Routes for Subscriptions {
 
     fn keys(&self, changes: &Changes) -> Vec<Self::Key> {
         let (broker, mut keys) = (self.0.broker(), Vec::new());
-        if broker.leads_part(PartitionId::CATALOG) {
+        if broker.is_leader_of(PartitionId::CATALOG) {
             for id in broker.changed_streams(changes, &|row| log_subscriptions_max(row) > 0) {
                 // An unreadable group has been logged.
                 let groups = self.group(id).into_iter().flatten();

@@ -211,8 +211,8 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
 
 /// Returns the latest failure across all queue partitions, and whether a message was delivered after it.
 fn last_error(queue: QueueId, holds: &Holds) -> Option<model::DeliveryError> {
-    let parts = holds.get(&queue)?.iter();
-    let failures: Vec<&DeliveryFailure> = parts.filter_map(|p| p.failure.as_ref()).collect();
+    let partitions = holds.get(&queue)?.iter();
+    let failures: Vec<&DeliveryFailure> = partitions.filter_map(|p| p.failure.as_ref()).collect();
     let last = failures.iter().max_by_key(|failure| failure.at)?;
     let delivered_at = failures.iter().filter_map(|f| f.delivered_at).max();
     Some(model::DeliveryError {
@@ -237,17 +237,17 @@ fn summary(scope: &Scope, topic: &Topic) -> model::Topic {
 
 #[cfg(test)]
 mod tests {
-    use levada_broker::QueuePart;
+    use levada_broker::QueuePartition;
     use levada_types::{PartitionId, Timestamp};
 
     use super::*;
 
     #[test]
     fn last_error_is_latest_failure_across_partitions() {
-        let part = |n: u32, failure: Option<(u64, Option<u64>)>| QueuePart {
+        let queue_partition = |n: u32, failure: Option<(u64, Option<u64>)>| QueuePartition {
             partition: PartitionId(n),
             leader: None,
-            holds: None,
+            stats: None,
             failure: failure.map(|(at, delivered_at)| DeliveryFailure {
                 at: Timestamp::from_millis(at),
                 status: None,
@@ -255,18 +255,30 @@ mod tests {
                 delivered_at: delivered_at.map(Timestamp::from_millis),
             }),
         };
-        let told = |parts: Vec<QueuePart>| {
-            let error = last_error(QueueId(1), &Holds::from([(QueueId(1), parts)]))?;
+        let told = |partitions: Vec<QueuePartition>| {
+            let error = last_error(QueueId(1), &Holds::from([(QueueId(1), partitions)]))?;
             Some((error.at_ms, error.delivered_since))
         };
-        assert_eq!(told(vec![part(1, None), part(2, None)]), None);
-        let first = || part(1, Some((10, Some(15))));
+        assert_eq!(
+            told(vec![queue_partition(1, None), queue_partition(2, None)]),
+            None
+        );
+        let first = || queue_partition(1, Some((10, Some(15))));
         let failed = Some((20, false));
-        assert_eq!(told(vec![first(), part(2, Some((20, None)))]), failed);
-        assert_eq!(told(vec![first(), part(2, None)]), Some((10, true)));
+        assert_eq!(
+            told(vec![first(), queue_partition(2, Some((20, None)))]),
+            failed
+        );
+        assert_eq!(
+            told(vec![first(), queue_partition(2, None)]),
+            Some((10, true))
+        );
         // A later delivery from another partition shows that the endpoint has recovered.
-        let later = part(1, Some((10, Some(25))));
+        let later = queue_partition(1, Some((10, Some(25))));
         let well = Some((20, true));
-        assert_eq!(told(vec![later, part(2, Some((20, None)))]), well);
+        assert_eq!(
+            told(vec![later, queue_partition(2, Some((20, None)))]),
+            well
+        );
     }
 }

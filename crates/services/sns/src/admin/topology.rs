@@ -56,10 +56,12 @@ async fn graph(host: &Host, account: AccountId) -> Graph {
         .iter()
         .filter_map(|(_, row)| broker.queue(row.backlog_queue()))
         .collect();
-    let parts = broker.look_at_queues(&queues).await;
+    let queue_stats = broker.look_at_queues(&queues).await;
     for (topic, row) in rows {
         tokio::task::coop::consume_budget().await;
-        graph.edges.push(edge(host, account, &topic, &row, &parts));
+        graph
+            .edges
+            .push(edge(host, account, &topic, &row, &queue_stats));
         let policy = row.attribute("RedrivePolicy");
         if let Some(Ok(policy)) = policy.map(serde_json::from_str::<RedrivePolicy>) {
             graph
@@ -70,8 +72,14 @@ async fn graph(host: &Host, account: AccountId) -> Graph {
     graph
 }
 
-fn edge(host: &Host, account: AccountId, topic: &str, row: &Subscription, parts: &Holds) -> Edge {
-    let status = subscription(host, topic, row, parts);
+fn edge(
+    host: &Host,
+    account: AccountId,
+    topic: &str,
+    row: &Subscription,
+    queue_stats: &Holds,
+) -> Edge {
+    let status = subscription(host, topic, row, queue_stats);
     let route = Route {
         role: row.attribute("SubscriptionRoleArn"),
         ..SENDER.route(account, topic, &status.endpoint)

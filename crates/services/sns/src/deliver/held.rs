@@ -15,7 +15,7 @@ use levada_host::delivery::RouteKind;
 use levada_host::trace::StepKind;
 use levada_types::{PartitionId, QueueArn, Timestamp};
 use levada_wire::message::StoredMessage;
-use levada_worker::{Settled, receive_part};
+use levada_worker::{Settled, receive_partition};
 use tokio_util::sync::CancellationToken;
 
 use crate::recipients;
@@ -72,7 +72,7 @@ impl HeldCopies<'_> {
         let topic = broker.topic(row.topic).ok_or(RouteError::NoSuchTopic)?;
         // Checked before the receive, so that a blocked queue causes no writes.
         if let Some(to) = recipients::queue_of(self.host, &topic, &row, 0)
-            && let Err(reason) = self.available_parts(&topic, &to)
+            && let Err(reason) = self.available_partitions(&topic, &to)
         {
             return Ok(Err(reason));
         }
@@ -80,8 +80,9 @@ impl HeldCopies<'_> {
         broker.catch_up_catalog().await?;
         let row = find().await?;
         let owner = RouteKind::Subscription.of(topic.account);
-        let part = (&**self.queue, self.partition);
-        let received = receive_part(self.host, owner, part, BATCH_MESSAGES_MAX, 1).await?;
+        let queue_partition = (&**self.queue, self.partition);
+        let received =
+            receive_partition(self.host, owner, queue_partition, BATCH_MESSAGES_MAX, 1).await?;
         let moves = received
             .iter()
             .map(|message| self.forward_one(&topic, &row, message));
@@ -120,8 +121,8 @@ impl HeldCopies<'_> {
                 .map_err(|exceeded| exceeded.to_string())
         };
         let (partitions, _reservation) = match self
-            .available_parts(topic, &to)
-            .and_then(|parts| Ok((parts, reserve()?)))
+            .available_partitions(topic, &to)
+            .and_then(|available| Ok((available, reserve()?)))
         {
             Ok(admitted) => admitted,
             Err(reason) => {
@@ -159,21 +160,21 @@ impl HeldCopies<'_> {
         Ok(Ok(()))
     }
 
-    fn available_parts(&self, topic: &Topic, to: &Queue) -> Result<Vec<PartitionId>, String> {
+    fn available_partitions(&self, topic: &Topic, to: &Queue) -> Result<Vec<PartitionId>, String> {
         if to.account != topic.account && !self.host.quotas.try_deliver(to.account, 1) {
             return Err(format!(
                 "Account {} is over its storage quota. Its messages are held until it has space.",
                 to.account
             ));
         }
-        let mut parts = to.partitions.clone();
-        parts.retain(|part| self.host.broker().accepts_messages(*part));
-        if parts.is_empty() {
+        let mut available = to.partitions.clone();
+        available.retain(|partition| self.host.broker().accepts_messages(*partition));
+        if available.is_empty() {
             return Err(format!(
                 "{} is unavailable. Its messages are held until it recovers; run `levada doctor`.",
                 to.arn
             ));
         }
-        Ok(parts)
+        Ok(available)
     }
 }

@@ -17,7 +17,7 @@ use levada_host::delivery::{Buffer, RouteKind};
 use levada_host::trace::{SpanContext, StepKind};
 use levada_outbound::{Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
-use levada_worker::{Settled, receive_part};
+use levada_worker::{Settled, receive_partition};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -33,7 +33,7 @@ use crate::limits::CLAIM_TIME_MIN;
 use crate::queue_policy::topic_may_send;
 
 /// One partition of a delivery queue.
-pub(super) struct PartInbox {
+pub(super) struct PartitionInbox {
     host: Arc<Host>,
     broker: Broker,
     queue: Arc<Queue>,
@@ -83,7 +83,7 @@ enum DeadLetterQueue {
     Available(Arc<Queue>),
 }
 
-impl PartInbox {
+impl PartitionInbox {
     /// Opens a queue partition for a worker. Returns `None` if the subscription does not exist.
     pub(super) async fn open(
         host: Arc<Host>,
@@ -129,7 +129,7 @@ impl PartInbox {
     /// Returns the current rows, or `None` if this worker must stop because the leader changed, the subscription was
     /// deleted, or its settings changed.
     async fn current(&self) -> Result<Option<Known>, RouteError> {
-        if !self.broker.leads_part(self.partition) {
+        if !self.broker.is_leader_of(self.partition) {
             return Ok(None);
         }
         let before = self.known();
@@ -142,8 +142,8 @@ impl PartInbox {
             return Ok(None);
         };
         let queue = self.broker.queue(self.queue.id);
-        let parts = queue.as_ref().unwrap_or(&self.queue).partitions.len();
-        let settings = Settings::of(&now.topic, &now.row, parts);
+        let partition_count = queue.as_ref().unwrap_or(&self.queue).partitions.len();
+        let settings = Settings::of(&now.topic, &now.row, partition_count);
         if settings != self.settings {
             return Ok(None);
         }
@@ -160,8 +160,8 @@ impl PartInbox {
     /// Claims messages. Dropping the future releases them.
     async fn receive(&self, max: usize) -> Result<Vec<Buffer<ReceivedMessage>>, RouteError> {
         let owner = RouteKind::Subscription.of(self.known().topic.account);
-        let part = (&*self.queue, self.partition);
-        receive_part(&self.host, owner, part, max, RENDERED_COPIES).await
+        let queue_partition = (&*self.queue, self.partition);
+        receive_partition(&self.host, owner, queue_partition, max, RENDERED_COPIES).await
     }
 
     fn claimed(
@@ -322,7 +322,7 @@ impl PartInbox {
     }
 }
 
-impl Inbox for PartInbox {
+impl Inbox for PartitionInbox {
     type Claim = Claim;
     type Message = OutboundMessage;
 

@@ -30,17 +30,22 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Computes a subscription's settings. Its rate limit is divided among the partitions of its delivery queue.
-    pub(super) fn of(topic: &Topic, row: &Subscription, parts: usize) -> Self {
+    pub(super) fn of(topic: &Topic, row: &Subscription, partition_count: usize) -> Self {
         let of_topic = topic.row.attributes.get(POLICY);
         Self::by(
             &row.protocol,
             row.attribute(POLICY),
             of_topic.map(|text| &**text),
-            parts,
+            partition_count,
         )
     }
 
-    fn by(protocol: &str, own: Option<&str>, of_topic: Option<&str>, parts: usize) -> Self {
+    fn by(
+        protocol: &str,
+        own: Option<&str>,
+        of_topic: Option<&str>,
+        partition_count: usize,
+    ) -> Self {
         // A protocol that only a newer version knows is not delivered here.
         let protocol = SubscriptionProtocol::from_name(protocol);
         let protocol = protocol.unwrap_or(SubscriptionProtocol::Firehose);
@@ -56,14 +61,14 @@ impl Settings {
         let of_topic = TopicAttributes::from_stored(&only(of_topic)).delivery_policy;
         let policy =
             EffectiveDeliveryPolicy::of(&of_topic.unwrap_or_default(), &own.unwrap_or_default());
-        let parts = u32::try_from(parts.max(1)).unwrap_or(1);
-        let per_part = |rate: u32| NonZeroU32::new((rate / parts).max(1));
+        let partition_count = u32::try_from(partition_count.max(1)).unwrap_or(1);
+        let per_partition = |rate: u32| NonZeroU32::new((rate / partition_count).max(1));
         Self {
             protocol,
             retry: policy.retry,
             receives_per_second: policy
                 .throttle
-                .and_then(|throttle| per_part(throttle.max_receives_per_second)),
+                .and_then(|throttle| per_partition(throttle.max_receives_per_second)),
             content_type: policy.request.header_content_type,
         }
     }

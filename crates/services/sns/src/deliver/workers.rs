@@ -18,7 +18,7 @@ use tracing::{debug, error};
 
 use super::dispatch::Dispatcher;
 use super::held::HeldCopies;
-use super::inbox::PartInbox;
+use super::inbox::PartitionInbox;
 use super::limits::{TURN, TURN_CHECK_EVERY, WORKERS_MAX};
 use super::statuses::Statuses;
 use super::wakeup::Wakeup;
@@ -52,8 +52,8 @@ pub(super) async fn run(
             biased;
             () = stop.cancelled() => break,
             Some(key) = workers.running.exited() => workers.ended(key),
-            parts = &mut ready => {
-                for (queue, partition) in parts {
+            partitions = &mut ready => {
+                for (queue, partition) in partitions {
                     workers.woken((queue.id, partition));
                 }
                 ready.set(broker.next_deliveries());
@@ -108,7 +108,7 @@ impl Workers {
             self.is_waiting.remove(&key);
             // Skips a queue that was deleted, or a partition whose leader has changed.
             let queue = self.host.broker().queue(key.0);
-            if let Some(queue) = queue.filter(|_| self.host.broker().leads_part(key.1)) {
+            if let Some(queue) = queue.filter(|_| self.host.broker().is_leader_of(key.1)) {
                 self.start(key, queue);
             }
         }
@@ -176,7 +176,7 @@ async fn work(
         return Box::pin(held.forward(number, &stop)).await;
     }
     let clock = host.broker().clock();
-    let inbox = PartInbox::open(host, queue, partition, wake, stop.clone()).await;
+    let inbox = PartitionInbox::open(host, queue, partition, wake, stop.clone()).await;
     let inbox = match inbox {
         Ok(Some(inbox)) => inbox,
         Ok(None) => return,

@@ -75,11 +75,11 @@ impl LineName {
     }
 
     fn read(name: &str) -> Option<Self> {
-        let mut parts = name.split('/');
+        let mut segments = name.split('/');
         Some(Self {
-            at_ms: parts.next()?.parse().ok()?,
-            id: parts.next()?.to_owned(),
-            pieces: parts.next()?.parse().ok()?,
+            at_ms: segments.next()?.parse().ok()?,
+            id: segments.next()?.to_owned(),
+            pieces: segments.next()?.parse().ok()?,
         })
     }
 }

@@ -23,11 +23,11 @@ pub(super) async fn call(
     let queue = cx.current_queue(&request.queue_url).await?;
     let mut counts = QueueCounts::default();
     if names.iter().any(|name| COUNTED.contains(name)) {
-        let of_parts = cx.broker.counts(&queue).await?;
+        let totals = cx.broker.counts(&queue).await?;
         counts = QueueCounts {
-            visible: of_parts.ready,
-            not_visible: of_parts.in_flight,
-            delayed: of_parts.delayed,
+            visible: totals.ready,
+            not_visible: totals.in_flight,
+            delayed: totals.delayed,
         };
     }
     let mut attributes = attributes_of(&queue).describe(

@@ -9,7 +9,9 @@ use crate::codec::{Empty, PurgeQueueRequest};
 pub(super) async fn call(cx: &Context<'_>, request: PurgeQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;
     if cx.host.options.is_dev {
-        cx.broker.purge_parts(&queue, &queue.partitions).await?;
+        cx.broker
+            .purge_partitions(&queue, &queue.partitions)
+            .await?;
         return Ok(Empty {});
     }
     let purged = cx.broker.purge_queue(&queue).await?;

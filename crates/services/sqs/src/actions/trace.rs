@@ -56,7 +56,7 @@ pub(super) fn sent(cx: &Context<'_>, queue: &Queue, span: Option<Span>, sent: &S
         return;
     }
     // A FIFO queue returns a sequence number.
-    let parts = if queue.settings.fifo {
+    let partition_count = if queue.settings.fifo {
         queue.partitions.len().max(1) as u64
     } else {
         1
@@ -65,7 +65,7 @@ pub(super) fn sent(cx: &Context<'_>, queue: &Queue, span: Option<Span>, sent: &S
         .location(Location {
             queue: queue.id.0,
             partition: None,
-            position: sent.position / parts,
+            position: sent.position / partition_count,
         })
         .record();
 }

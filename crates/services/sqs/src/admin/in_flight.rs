@@ -135,7 +135,7 @@ async fn find(
         while has_more && (request.group.is_some() || found.len() < request.messages.len()) {
             let messages;
             (messages, has_more) = broker
-                .scan_part(queue, Selection::InFlight, partition, from, usize::MAX)
+                .scan_partition(queue, Selection::InFlight, partition, from, usize::MAX)
                 .await?;
             for message in messages {
                 from = message.position + 1;

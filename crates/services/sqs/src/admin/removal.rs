@@ -104,11 +104,11 @@ pub(super) async fn remove(
 }
 
 fn parse_selector(text: &str) -> Option<(PartitionId, u64, &str)> {
-    let mut parts = text.splitn(3, ':');
+    let mut fields = text.splitn(3, ':');
     Some((
-        PartitionId(parts.next()?.parse().ok()?),
-        parts.next()?.parse().ok()?,
-        parts.next()?,
+        PartitionId(fields.next()?.parse().ok()?),
+        fields.next()?.parse().ok()?,
+        fields.next()?,
     ))
 }
 
@@ -124,7 +124,7 @@ async fn read(
         return Ok(None);
     }
     let (mut messages, _) = broker
-        .scan_part(queue, Selection::Available, partition, position, 1)
+        .scan_partition(queue, Selection::Available, partition, position, 1)
         .await?;
     let record = messages.pop().and_then(|message| message.record);
     Ok(record.filter(|record| {

@@ -28,7 +28,7 @@ pub(super) async fn step(
                 return Ok(search.pause());
             }
             let (messages, has_more) = broker
-                .scan_part(queue, Selection::All, partition, from, usize::MAX)
+                .scan_partition(queue, Selection::All, partition, from, usize::MAX)
                 .await?;
             for message in messages {
                 if search.is_full() {

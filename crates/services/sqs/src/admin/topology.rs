@@ -34,13 +34,13 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     let mut queues = broker.every_queue();
     queues.retain(|queue| queue.account == account && !is_internal(&queue.region));
     queues.truncate(NODES_MAX);
-    let parts = broker.look_at_queues(&queues).await;
+    let queue_stats = broker.look_at_queues(&queues).await;
     let mut candidates: Vec<_> = queues
         .iter()
-        .filter(|queue| may_be_blocked(queue, whole(queue.id, &parts)))
+        .filter(|queue| may_be_blocked(queue, whole(queue.id, &queue_stats)))
         .collect();
     candidates.sort_by_cached_key(|queue| {
-        Reverse(whole(queue.id, &parts).and_then(|total| total.oldest_age_ms))
+        Reverse(whole(queue.id, &queue_stats).and_then(|total| total.oldest_age_ms))
     });
     let lookups = candidates
         .into_iter()
@@ -49,7 +49,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     let mut blocked = BTreeMap::from_iter(join_all(lookups).await);
     let mut graph = Graph::default();
     for queue in queues {
-        let sum = whole(queue.id, &parts);
+        let sum = whole(queue.id, &queue_stats);
         let blocked_group = blocked.remove(&queue.id).flatten().map(Box::new);
         graph.nodes.push(Node {
             blocked_group,

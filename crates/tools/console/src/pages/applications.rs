@@ -4,7 +4,7 @@ use levada_admin_model::applications::{Application, ApplicationDetails, Applicat
 use maud::html;
 use serde_json::json;
 
-use super::parts::{age, figure, tile};
+use super::components::{age, figure, tile};
 use super::result;
 use super::topics::later;
 use crate::documents::Refusal;

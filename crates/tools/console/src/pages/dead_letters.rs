@@ -9,8 +9,8 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::components::{age, figure, freshness, pager, refused};
 use super::find;
-use super::parts::{age, figure, freshness, pager, refused};
 use super::queue::{place, times};
 use super::queues::growth;
 use crate::documents::Refusal;

@@ -5,7 +5,7 @@ use levada_admin_model::topology::Kind;
 use maud::html;
 use serde_json::json;
 
-use super::parts::{age, figure, tile};
+use super::components::{age, figure, tile};
 use super::topics::later;
 use crate::chart;
 use crate::documents::Refusal;

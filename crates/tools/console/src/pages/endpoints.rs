@@ -3,7 +3,7 @@
 use levada_admin_model::endpoints::{ApiDestination, ApiDestinationList, Remote, RemoteList};
 use maud::html;
 
-use super::parts::tile;
+use super::components::tile;
 use super::routes;
 use super::troubles::said_with_code;
 use crate::documents::Refusal;

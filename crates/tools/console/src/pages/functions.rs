@@ -7,8 +7,8 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
+use super::components::{figure, refused, tile};
 use super::header;
-use super::parts::{figure, refused, tile};
 use super::topics::later;
 use crate::documents::Refusal;
 use crate::layout::{Page, copied, empty, token};

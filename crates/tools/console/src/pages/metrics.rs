@@ -4,7 +4,7 @@ use levada_admin_model::metrics::{self as model, MetricList, PAGE};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::parts::pager;
+use super::components::pager;
 use crate::chart::Chart;
 use crate::chart::query::{Dimension, Metric, Query, fetch};
 use crate::chart::range::{Window, choices, heading};

@@ -8,7 +8,7 @@ use levada_admin_model::status::{Partition, Status};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::parts::refused;
+use super::components::refused;
 use super::troubles::said_with_code;
 use crate::documents::Refusal;
 use crate::layout::{Page, copied};

@@ -7,7 +7,7 @@ use levada_admin_model::topology::{Checks, QueueTotals};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::parts::{age, figure, refused, tile};
+use super::components::{age, figure, refused, tile};
 use super::troubles::{self, Severity, Trouble, said_with_code};
 use crate::layout::{Bar, Page};
 use crate::topology::links;
@@ -78,7 +78,7 @@ pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
         dl.tiles.brief { (figures(view, checks.as_ref().ok().map(|checks| &checks.queues), status.as_ref().ok())) }
         @for part in &silent { (part) }
         @if !wrong.is_empty() { (grouped(&wrong)) }
-        @if let Ok(checks) = &checks { (super::parts::freshness(view, checks.at_ms, false)) }
+        @if let Ok(checks) = &checks { (super::components::freshness(view, checks.at_ms, false)) }
         @if !notes.is_empty() {
             section.notes aria-labelledby="notes" {
                 h2 id="notes" { "Notes" }

@@ -4,7 +4,7 @@ use levada_admin_model::pipes::{Pipe, PipeDetails, PipeList, State};
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::{header, route_parts};
+use super::{header, schedule_pipe_shared};
 use crate::documents::Refusal;
 use crate::layout::{Page, copied, time};
 use crate::resources::PAGE_SIZE;
@@ -45,7 +45,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let headings = ["Pipe", "State", "Source", "Target", "Backlog", "Last error"];
     let body = html! {
         (header::list(view, "pipes", "Pipes", "Create pipe"))
-        (filter(view, &["pipes"], "Filter by name or ARN", &route_parts::failing_filter(view)))
+        (filter(view, &["pipes"], "Filter by name or ARN", &schedule_pipe_shared::failing_filter(view)))
         (table(headings, list.pipes.iter().map(|pipe| row(view, pipe)), placeholder))
         (pagination(view, &["pipes"], &query, list.after.as_deref()))
     };
@@ -63,12 +63,12 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         ("pause", "Stop")
     };
     let body = html! {
-        (route_parts::heading(view, ["pipes", name], &html! { "pipe " (badge(pipe.state)) }, toggle))
-        @if let Some(error) = &pipe.last_error { (route_parts::error(&error.message, pipe.state == State::Failing)) }
+        (schedule_pipe_shared::heading(view, ["pipes", name], &html! { "pipe " (badge(pipe.state)) }, toggle))
+        @if let Some(error) = &pipe.last_error { (schedule_pipe_shared::error(&error.message, pipe.state == State::Failing)) }
         dl.facts.card {
             dt { "Backlog" } dd { (backlog(&details)) }
             @if let Some(error) = &pipe.last_error {
-                dt { "Last failure" } dd { (route_parts::moment(error.at_ms, view.now_ms.max(error.at_ms + 1))) }
+                dt { "Last failure" } dd { (schedule_pipe_shared::moment(error.at_ms, view.now_ms.max(error.at_ms + 1))) }
             }
             dt { "Source" } dd { (arn_link(view, &pipe.source)) }
             dt { "Filter" }
@@ -81,7 +81,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             dt { "Target" } dd { (arn_link(view, &pipe.target)) }
             @if let Some(arn) = &details.dead_letter_target { dt { "Dead letters" } dd { (arn_link(view, arn)) } }
         }
-        p.toolbar { (route_parts::related(view, &pipe.arn, &pipe.arn)) }
+        p.toolbar { (schedule_pipe_shared::related(view, &pipe.arn, &pipe.arn)) }
         h2 { "Settings" }
         dl.facts.card {
             dt { "ARN" } dd { (copied(&pipe.arn)) }

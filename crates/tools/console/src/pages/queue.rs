@@ -5,7 +5,7 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::parts::{age, figure, refused, tile};
+use super::components::{age, figure, refused, tile};
 use super::{find, header, trace};
 use crate::documents::Refusal;
 use crate::layout::{Page, empty};

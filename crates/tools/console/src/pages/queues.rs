@@ -3,7 +3,7 @@
 use levada_admin_model::topology::Node;
 use maud::{Markup, html};
 
-use super::parts::{age, figure, freshness, pager, sorted_by};
+use super::components::{age, figure, freshness, pager, sorted_by};
 use crate::documents::Refusal;
 use crate::inventory::{self, QueueRow};
 use crate::layout::{Page, empty};

@@ -9,7 +9,7 @@ use levada_types::calendar::days_to;
 use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
-use super::parts::refused;
+use super::components::refused;
 use crate::chart::{self, Chart, Series};
 use crate::documents::Refusal;
 use crate::layout::{Page, empty};

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::parts::tile;
+use super::components::tile;
 use crate::documents::Refusal;
 use crate::layout::Page;
 use crate::navigation::breadcrumbs;

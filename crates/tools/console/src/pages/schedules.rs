@@ -6,7 +6,7 @@ use levada_admin_model::schedules::{
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::{header, route_parts};
+use super::{header, schedule_pipe_shared};
 use crate::documents::Refusal;
 use crate::layout::{Page, copied, time};
 use crate::resources::PAGE_SIZE;
@@ -38,13 +38,13 @@ fn row(view: &View<'_>, schedule: &Schedule) -> [Markup; 5] {
         badge(schedule.state),
         html! {
             code { (text(schedule.expression.as_deref().unwrap_or_default())) }
-            @if let Some(at_ms) = next { div.soft { "due " (route_parts::relative(at_ms, now_ms)) } }
+            @if let Some(at_ms) = next { div.soft { "due " (schedule_pipe_shared::relative(at_ms, now_ms)) } }
         },
         arn_link(view, &schedule.target),
         html! { @match &schedule.last_attempt {
             None => (text("")),
             Some(last) => {
-                (words::capital(last.outcome.label())) " " (route_parts::relative(last.at_ms.min(now_ms), now_ms + 1))
+                (words::capital(last.outcome.label())) " " (schedule_pipe_shared::relative(last.at_ms.min(now_ms), now_ms + 1))
                 @if let Some(error) = &last.error { div.refused { bdi { (words::beginning(error, ERROR_CHARS_MAX)) } } }
             }
         } },
@@ -59,7 +59,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let list: ScheduleList = view.ask_slow("schedules/list", request).await?;
     let controls = html! {
         input name="group" value=[group] placeholder="Any group" aria-label="Group" autocomplete="off" spellcheck="false";
-        (route_parts::failing_filter(view))
+        (schedule_pipe_shared::failing_filter(view))
     };
     let placeholder = match (&list.after, search.or(group).or(state)) {
         (Some(_), _) => "No matches so far. Choose Next to continue the search.",
@@ -95,25 +95,25 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     };
     let summary = html! { "schedule " (badge(schedule.state)) };
     let body = html! {
-        (route_parts::heading(view, ["schedules", name], &summary, toggle))
+        (schedule_pipe_shared::heading(view, ["schedules", name], &summary, toggle))
         @if let Some(error) = schedule.last_attempt.as_ref().and_then(|last| last.error.as_ref()) {
-            (route_parts::error(error, schedule.state == State::Failing))
+            (schedule_pipe_shared::error(error, schedule.state == State::Failing))
         }
         dl.facts.card {
             dt { "Last result" } dd { (last_result(&details, now_ms)) }
             @if let Some(at_ms) = schedule.next_at_ms.filter(|_| details.failed_attempts > 0) {
-                dt { "Next retry" } dd { (route_parts::moment(at_ms, now_ms)) }
+                dt { "Next retry" } dd { (schedule_pipe_shared::moment(at_ms, now_ms)) }
             }
             dt { "Next times" }
             dd {
-                @for at_ms in &details.next_times_ms { div { (route_parts::moment(*at_ms, now_ms)) } }
+                @for at_ms in &details.next_times_ms { div { (schedule_pipe_shared::moment(*at_ms, now_ms)) } }
                 @if details.next_times_ms.is_empty() { "None" }
             }
             dt { "Expression" }
             dd { code { (text(schedule.expression.as_deref().unwrap_or_default())) } @if let Some(zone) = &schedule.timezone { " in " (zone) } }
             dt { "Target" } dd { (arn_link(view, &schedule.target)) }
         }
-        p.toolbar { (route_parts::related(view, &schedule.arn, &group_arn(schedule))) }
+        p.toolbar { (schedule_pipe_shared::related(view, &schedule.arn, &group_arn(schedule))) }
         h2 { "Settings" }
         (settings(view, &details))
     };
@@ -132,7 +132,7 @@ fn last_result(details: &ScheduleDetails, now_ms: u64) -> Markup {
     };
     html! {
         span.good[outcome == Outcome::Delivered].refused[outcome != Outcome::Delivered] { (words::capital(outcome.label())) }
-        " at " (route_parts::moment(at_ms, now_ms.max(at_ms + 1)))
+        " at " (schedule_pipe_shared::moment(at_ms, now_ms.max(at_ms + 1)))
         @if details.failed_attempts > 1 { ", " (words::count(details.failed_attempts.into())) " attempts so far" }
     }
 }

@@ -47,7 +47,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
     let found = found?;
     let body = html! {
         h1 { "Search results for “" bdi { (text) } "”" }
-        (super::parts::freshness(view, found.at_ms, found.is_incomplete))
+        (super::components::freshness(view, found.at_ms, found.is_incomplete))
         @if found.graph.nodes.is_empty() {
             (empty("No matching resources in any region of this account.", &[]))
         } @else {

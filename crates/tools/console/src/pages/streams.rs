@@ -10,8 +10,8 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::components::{age, figure, refused};
 use super::header;
-use super::parts::{age, figure, refused};
 use super::topics::later;
 use crate::documents::Refusal;
 use crate::layout::{Page, empty, scope_members};

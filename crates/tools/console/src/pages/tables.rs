@@ -3,7 +3,7 @@
 use levada_admin_model::tables::{ItemPage, TableDetails, TableList, plain_json};
 use maud::{Markup, html};
 
-use super::parts::{figure, tile};
+use super::components::{figure, tile};
 use super::routes;
 use crate::api::DYNAMODB;
 use crate::documents::Refusal;
@@ -113,7 +113,7 @@ pub(crate) async fn items(view: &View<'_>, name: &str) -> Result<Page, Refusal> 
         (filter(view, &path, &label, &html! {}))
         @match content {
             Ok(content) => { (content) }
-            Err(refusal) => { (super::parts::refused("Items", &refusal)) }
+            Err(refusal) => { (super::components::refused("Items", &refusal)) }
         }
     };
     let mut command = vec![TABLES, "items", name];

@@ -5,8 +5,8 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
+use super::components::{age, figure, refused};
 use super::header;
-use super::parts::{age, figure, refused};
 use crate::documents::Refusal;
 use crate::layout::{Page, empty, scope_members};
 use crate::view::View;

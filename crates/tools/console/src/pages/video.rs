@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::parts::refused;
+use super::components::refused;
 use super::topics::later;
 use crate::assets::PLAYER;
 use crate::documents::Refusal;

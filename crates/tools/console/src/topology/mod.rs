@@ -14,7 +14,7 @@ use self::drawing::Connection;
 use crate::chart::resource::add_rates;
 use crate::documents::Refusal;
 use crate::layout::{Page, empty, scope_members};
-use crate::pages::parts::freshness;
+use crate::pages::components::freshness;
 use crate::view::View;
 use crate::words;
 

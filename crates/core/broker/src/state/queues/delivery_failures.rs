@@ -56,7 +56,7 @@ pub(crate) struct Failures(Mutex<Kept>);
 #[derive(Debug, Default)]
 struct Kept {
     /// The failure of each queue partition, with its sequence number.
-    by_part: BTreeMap<Key, (u64, DeliveryFailure)>,
+    by_partition: BTreeMap<Key, (u64, DeliveryFailure)>,
     /// The same keys by sequence number, to find the oldest.
     by_number: BTreeMap<u64, Key>,
     next: u64,
@@ -67,19 +67,19 @@ impl Failures {
         let mut kept = self.lock();
         let number = kept.next;
         kept.next += 1;
-        if let Some((before, _)) = kept.by_part.insert(key, (number, failure)) {
+        if let Some((before, _)) = kept.by_partition.insert(key, (number, failure)) {
             kept.by_number.remove(&before);
         }
         kept.by_number.insert(number, key);
-        if kept.by_part.len() > FAILURES_MAX
+        if kept.by_partition.len() > FAILURES_MAX
             && let Some((_, oldest)) = kept.by_number.pop_first()
         {
-            kept.by_part.remove(&oldest);
+            kept.by_partition.remove(&oldest);
         }
     }
 
     pub(crate) fn delivered(&self, key: Key, at: Timestamp) {
-        if let Some((_, failure)) = self.lock().by_part.get_mut(&key) {
+        if let Some((_, failure)) = self.lock().by_partition.get_mut(&key) {
             failure.delivered_at = Some(at);
         }
     }
@@ -87,14 +87,14 @@ impl Failures {
     /// The last failure of a queue partition.
     pub(crate) fn of(&self, queue: QueueId, partition: PartitionId) -> Option<DeliveryFailure> {
         let kept = self.lock();
-        let (_, failure) = kept.by_part.get(&(queue, partition))?;
+        let (_, failure) = kept.by_partition.get(&(queue, partition))?;
         Some(failure.clone())
     }
 
     /// Removes the failures of a partition. They are outdated once another node has been its leader.
     pub(crate) fn forget(&self, partition: PartitionId) {
         let mut kept = self.lock();
-        kept.by_part.retain(|(_, of), _| *of != partition);
+        kept.by_partition.retain(|(_, of), _| *of != partition);
         kept.by_number.retain(|_, (_, of)| *of != partition);
     }
 
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(failures.of(QueueId(2), PartitionId(1)), Some(failure(2)));
         failures.forget(PartitionId(1));
         let kept = failures.lock();
-        assert_eq!((kept.by_part.len(), kept.by_number.len()), (1, 1));
-        assert!(kept.by_part.contains_key(&key(max, 2)));
+        assert_eq!((kept.by_partition.len(), kept.by_number.len()), (1, 1));
+        assert!(kept.by_partition.contains_key(&key(max, 2)));
     }
 }

@@ -11,7 +11,7 @@ use levada_router::CatalogCopy;
 use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region};
 
 use self::delivery_failures::Failures;
-use self::partition_sets::{ReadyParts, RemotePolls};
+use self::partition_sets::{ReadyPartitions, RemotePolls};
 use self::receive_order::Turns;
 use super::row_cache::Cached;
 use crate::model::Queue;
@@ -22,7 +22,7 @@ pub(crate) struct State {
     pub(crate) by_name: Cached<(AccountId, Region, QueueName), Queue>,
     pub(crate) by_number: Cached<QueueId, Queue>,
     /// The partitions of delivery queues that have messages to push.
-    pub(crate) ready: ReadyParts,
+    pub(crate) ready: ReadyPartitions,
     /// The last failed delivery in each partition of a delivery queue.
     pub(crate) failures: Failures,
     /// The requests that wait at remote leaders on behalf of this node's long polls.

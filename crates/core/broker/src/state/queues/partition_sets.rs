@@ -8,19 +8,19 @@ use tokio::sync::Notify;
 
 /// The partitions of delivery queues that this node leads and in which messages have become claimable.
 #[derive(Default)]
-pub(crate) struct ReadyParts {
-    parts: Mutex<BTreeSet<(QueueId, PartitionId)>>,
+pub(crate) struct ReadyPartitions {
+    partitions: Mutex<BTreeSet<(QueueId, PartitionId)>>,
     pub(crate) notify: Notify,
 }
 
-impl ReadyParts {
+impl ReadyPartitions {
     pub(crate) fn note(&self, queue: QueueId, partition: PartitionId) {
         self.lock().insert((queue, partition));
         self.notify.notify_one();
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeSet<(QueueId, PartitionId)>> {
-        self.parts.lock().unwrap_or_else(|e| e.into_inner())
+        self.partitions.lock().unwrap_or_else(|e| e.into_inner())
     }
 }
 

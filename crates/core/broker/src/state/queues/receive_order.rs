@@ -34,22 +34,24 @@ impl Default for Turns {
 impl Turns {
     /// Sorts the partitions for one receive: the prioritized one first, then by `distance`, with ties in round-robin
     /// order.
-    pub(crate) fn order<P: Copy + Eq>(&self, parts: &mut [P], distance: impl Fn(P) -> u8) {
-        if parts.len() < 2 {
+    pub(crate) fn order<P: Copy + Eq>(&self, partitions: &mut [P], distance: impl Fn(P) -> u8) {
+        if partitions.len() < 2 {
             return;
         }
-        let first = self.whose(parts.len()).map(|at| parts[at]);
-        parts.rotate_left(self.receives.fetch_add(1, Ordering::Relaxed) % parts.len());
+        let first = self.whose(partitions.len()).map(|at| partitions[at]);
+        partitions.rotate_left(self.receives.fetch_add(1, Ordering::Relaxed) % partitions.len());
         // Each distance is computed once, because leaders can change during the sort, and an inconsistent order can
         // panic.
-        parts.sort_by_cached_key(|part| (Some(*part) != first, distance(*part)));
+        partitions
+            .sort_by_cached_key(|partition| (Some(*partition) != first, distance(*partition)));
     }
 
     /// The index of the partition that has priority in the current time slice, if any.
-    fn whose(&self, parts: usize) -> Option<usize> {
+    fn whose(&self, partition_count: usize) -> Option<usize> {
         let turn = (self.begun.elapsed().as_millis() / TURN.as_millis()) as u32;
-        let lot = (u64::from(turn.wrapping_mul(GOLDEN)) * parts as u64 * ONE_IN) >> u32::BITS;
-        usize::try_from(lot).ok().filter(|at| *at < parts)
+        let lot =
+            (u64::from(turn.wrapping_mul(GOLDEN)) * partition_count as u64 * ONE_IN) >> u32::BITS;
+        usize::try_from(lot).ok().filter(|at| *at < partition_count)
     }
 }
 
@@ -58,23 +60,23 @@ mod tests {
     use super::*;
 
     /// The partition that a receive tries first on a node that leads partition 0.
-    fn first(turns: &Turns, parts: usize) -> usize {
-        let mut parts: Vec<usize> = (0..parts).collect();
-        turns.order(&mut parts, |part| u8::from(part != 0));
-        parts[0]
+    fn first(turns: &Turns, partitions: usize) -> usize {
+        let mut partitions: Vec<usize> = (0..partitions).collect();
+        turns.order(&mut partitions, |partition| u8::from(partition != 0));
+        partitions[0]
     }
 
     #[tokio::test(start_paused = true)]
     async fn every_partition_gets_its_share_at_any_poll_rate() {
         const POLLS: usize = 2_400;
-        for (parts, pause_ms) in [(2, 7), (3, 50), (3, 1_000), (4, 200), (6, 20_000)] {
+        for (partition_count, pause_ms) in [(2, 7), (3, 50), (3, 1_000), (4, 200), (6, 20_000)] {
             let turns = Turns::default();
-            let mut firsts = vec![0_usize; parts];
+            let mut firsts = vec![0_usize; partition_count];
             for _ in 0..POLLS {
-                firsts[first(&turns, parts)] += 1;
+                firsts[first(&turns, partition_count)] += 1;
                 tokio::time::advance(Duration::from_millis(pause_ms)).await;
             }
-            let share = POLLS / 4 / parts;
+            let share = POLLS / 4 / partition_count;
             let is_fair = |count: &usize| count.abs_diff(share) < share / 5;
             assert!(firsts[1..].iter().all(is_fair), "{pause_ms}: {firsts:?}");
         }
@@ -85,9 +87,9 @@ mod tests {
         let turns = Turns::default();
         let mut last = [Instant::now(); 3];
         for _ in 0..1_000 {
-            let part = first(&turns, 3);
-            assert!((0..20).all(|_| first(&turns, 3) == part));
-            last[part] = Instant::now();
+            let partition = first(&turns, 3);
+            assert!((0..20).all(|_| first(&turns, 3) == partition));
+            last[partition] = Instant::now();
             assert!(last.iter().all(|at| at.elapsed() <= 21 * TURN));
             tokio::time::advance(TURN).await;
         }
@@ -98,9 +100,9 @@ mod tests {
         let turns = Turns::default();
         tokio::time::advance(TURN).await;
         let orders = [(); 3].map(|()| {
-            let mut parts = [0, 1, 2];
-            turns.order(&mut parts, |part| u8::from(part == 2));
-            parts
+            let mut partitions = [0, 1, 2];
+            turns.order(&mut partitions, |partition| u8::from(partition == 2));
+            partitions
         });
         assert_eq!(orders, [[0, 1, 2], [1, 0, 2], [0, 1, 2]]);
     }

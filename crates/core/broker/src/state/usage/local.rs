@@ -227,9 +227,9 @@ fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
 }
 
 fn item_owner(hash_key: &[u8]) -> Option<AccountId> {
-    let mut parts = str::from_utf8(hash_key).ok()?.split('/');
-    parts
+    let mut segments = str::from_utf8(hash_key).ok()?.split('/');
+    segments
         .next()
         .filter(|kind| kind.ends_with("-code") || matches!(*kind, "application" | "endpoint"))?;
-    parts.next()?.parse().ok()
+    segments.next()?.parse().ok()
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use levada_replica::proto::{Block, SnapshotPart};
+use levada_replica::proto::{Block, SnapshotChunk};
 use prost::Message as _;
 use serde_json::{Value, json};
 
@@ -126,12 +126,12 @@ impl<'a> Snapshot<'a> {
     /// The payloads of a non-empty prefix of `indexes`.
     pub(super) fn payloads(&self, indexes: &[usize]) -> Result<Vec<Block>, BackupError> {
         let batch = &indexes[..indexes.len().min(BATCH_MAX)];
-        let part = SnapshotPart::decode(self.fetch(Step::Payloads(batch.to_vec()))?)
+        let chunk = SnapshotChunk::decode(self.fetch(Step::Payloads(batch.to_vec()))?)
             .map_err(invalid_response)?;
-        if !(1..=batch.len()).contains(&part.blocks.len()) {
+        if !(1..=batch.len()).contains(&chunk.blocks.len()) {
             return Err(invalid_response("unexpected number of blocks"));
         }
-        Ok(part.blocks)
+        Ok(chunk.blocks)
     }
 }
 

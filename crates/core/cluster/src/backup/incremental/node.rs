@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use levada_replica::proto::SnapshotPart;
+use levada_replica::proto::SnapshotChunk;
 use levada_replica::{Frozen, Group};
 use levada_router::{Question, Router, method};
 use levada_rpc::{Class, RemoteError};
@@ -237,12 +237,12 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
             for index in indexes {
                 let id = *snapshot.payloads.ids.get(index).ok_or_else(invalid)?;
                 let block = snapshot.payloads.read(router, &group, id).await;
-                let part = SnapshotPart {
+                let chunk = SnapshotChunk {
                     blocks: vec![block.map_err(refused)?],
-                    ..SnapshotPart::default()
+                    ..SnapshotChunk::default()
                 };
                 // Concatenated messages decode as one.
-                part.encode(&mut response).map_err(refused)?;
+                chunk.encode(&mut response).map_err(refused)?;
                 // One download of a tiered object for each request, which has a timeout.
                 if response.len() >= READ_BYTES_MAX || id.piece > 0 {
                     break;

@@ -44,7 +44,7 @@ pub(super) enum Step {
     Open { unless_index: Option<u64> },
     /// Returns ranges, given by offset and length, of the image followed by its chunk list.
     Ranges(Vec<(usize, usize)>),
-    /// Returns a `SnapshotPart` with the first few of these payloads, given by their index in the image.
+    /// Returns a `SnapshotChunk` with the first few of these payloads, given by their index in the image.
     Payloads(Vec<usize>),
     /// Releases the snapshot.
     Close,

@@ -76,7 +76,7 @@ impl Catalog {
             ..QueueRow::default()
         };
         effects.catalog_queues.push(QueueId(queue));
-        self.count_parts(&row);
+        self.count_queue_partitions(&row);
         self.queues.insert(queue, row);
         queue
     }
@@ -84,7 +84,7 @@ impl Catalog {
     /// Removes a delivery queue. The partitions drop its messages.
     pub(super) fn drop_delivery_queue(&mut self, queue: u64, effects: &mut Effects) {
         if let Some(row) = self.queues.remove(&queue) {
-            self.count_in(&row.partitions, false);
+            self.adjust_resource_counts(&row.partitions, false);
             effects.catalog_queues.push(QueueId(queue));
         }
     }

@@ -237,7 +237,7 @@ impl Catalog {
         row.created_at = at.as_millis();
         row.subscriptions_deleted = 0;
         row.dropped = false;
-        self.count_in(&row.partitions, true);
+        self.adjust_resource_counts(&row.partitions, true);
         Ok(())
     }
 
@@ -261,7 +261,7 @@ impl Catalog {
             self.topics.by_name.remove(&name);
             self.topics.dropping.insert(command.topic);
             let partitions = row.partitions.clone();
-            self.count_in(&partitions, false);
+            self.adjust_resource_counts(&partitions, false);
         }
         effects.catalog_queues.push(QueueId(command.topic));
         let subscriptions = self.topics.rows.get(&command.topic);
@@ -388,7 +388,7 @@ impl Catalog {
     pub(super) fn load_topic(&mut self, row: TopicRow) {
         if !row.dropped {
             let partitions = row.partitions.clone();
-            self.count_in(&partitions, true);
+            self.adjust_resource_counts(&partitions, true);
         }
         let topic = row.topic;
         self.topics.insert(row);

@@ -90,7 +90,7 @@ fn delivery_queue_is_hidden_and_removed_with_its_subscription() {
     assert_eq!((queue.subscription, &*queue.name), (2, "subscription-2"));
     assert!(catalog.queue_by_name("1", "r", &queue.name).is_none());
     assert!(catalog.queues_by_prefix("1", "r", "", None, 9).is_empty());
-    assert_eq!(catalog.parts_in(PartitionId(3)), 2);
+    assert_eq!(catalog.resource_count_in(PartitionId(3)), 2);
     let at = t(9);
     let mut fx = Effects::default();
     let refused = catalog.delete_queue(at, row.queue, &mut fx);
@@ -101,7 +101,7 @@ fn delivery_queue_is_hidden_and_removed_with_its_subscription() {
     };
     catalog.drop_topic(&drop, &mut fx).unwrap();
     assert!(catalog.queue(QueueId(row.queue)).is_none());
-    assert_eq!(catalog.parts_in(PartitionId(3)), 0);
+    assert_eq!(catalog.resource_count_in(PartitionId(3)), 0);
     assert!(catalog.deleted_at("1", "r", &queue.name).is_none());
 }
 

@@ -481,7 +481,7 @@ fn seeded(id: PartitionId) -> Partition {
         table: 3,
         version: 1,
         key: Some(proto::KeySchema {
-            hash: Some(proto::KeyPart {
+            hash: Some(proto::KeyDefinition {
                 name: "a".into(),
                 r#type: 0,
             }),
@@ -583,12 +583,12 @@ proptest! {
         let mut rows = partition.snapshot();
         for (row, place, byte, in_key) in damage {
             let row = &mut rows[row.index(partition.snapshot().len())];
-            let part = if in_key { &mut row.0 } else { &mut row.1 };
-            let mut bytes = part.to_vec();
+            let field = if in_key { &mut row.0 } else { &mut row.1 };
+            let mut bytes = field.to_vec();
             if !bytes.is_empty() {
-                bytes[place.index(part.len())] = byte;
+                bytes[place.index(field.len())] = byte;
             }
-            *part = bytes.into();
+            *field = bytes.into();
         }
         // Either result is acceptable, because stored rows have checksums. The call must only return.
         let _ = Partition::restore(id, rows);

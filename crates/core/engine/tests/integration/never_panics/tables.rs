@@ -98,7 +98,7 @@ pub(super) fn on_table() -> BoxedStrategy<command::Kind> {
             ..Default::default()
         })
     });
-    let key = || prop::option::of(text().prop_map(|name| proto::KeyPart { name, r#type: 0 }));
+    let key = || prop::option::of(text().prop_map(|name| proto::KeyDefinition { name, r#type: 0 }));
     let configure =
         (number(), number(), key(), key()).prop_map(|(table, version, hash, of_index)| {
             let schema = |hash| Some(proto::KeySchema { hash, range: None });

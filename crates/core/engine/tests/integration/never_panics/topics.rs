@@ -190,14 +190,14 @@ pub(super) fn topics_of_catalog() -> BoxedStrategy<catalog::Kind> {
             if_version,
         })
     });
-    let add_parts = (number(), prop::collection::vec(small(), 0..3), small()).prop_map(
-        |(id, partitions, if_parts)| {
-            catalog::Kind::AddParts(proto::AddParts {
+    let add_partitions = (number(), prop::collection::vec(small(), 0..3), small()).prop_map(
+        |(id, partitions, if_partition_count)| {
+            catalog::Kind::AddPartitions(proto::AddPartitions {
                 id,
                 partitions,
-                if_parts,
+                if_partition_count,
             })
         },
     );
-    prop_oneof![3 => topic, 1 => add_parts, 4 => subscription, 1 => drop_topic, 1 => drop_subscription].boxed()
+    prop_oneof![3 => topic, 1 => add_partitions, 4 => subscription, 1 => drop_topic, 1 => drop_subscription].boxed()
 }

@@ -23,10 +23,10 @@ fn path(name: &str) -> proto::AttributePath {
     }
 }
 
-fn part(name: &str) -> Option<proto::KeyPart> {
-    Some(proto::KeyPart {
+fn key_attribute(name: &str) -> Option<proto::KeyDefinition> {
+    Some(proto::KeyDefinition {
         name: name.into(),
-        ..proto::KeyPart::default()
+        ..proto::KeyDefinition::default()
     })
 }
 
@@ -34,7 +34,7 @@ impl Script {
     pub(super) fn table(&mut self, table: u64, words: &Words<'_>) -> command::Kind {
         self.versions += 1;
         let key = |name| proto::KeySchema {
-            hash: part(name),
+            hash: key_attribute(name),
             range: None,
         };
         let index = proto::IndexConfig {

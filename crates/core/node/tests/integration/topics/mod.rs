@@ -91,13 +91,13 @@ async fn messages_arrive_exactly_once_despite_leader_crash() {
         subscribe(&broker, &topic, &queue).await;
         queues.push(queue);
     }
-    let part = topic.partitions()[0];
+    let partition = topic.partitions()[0];
     let count = 120;
     for n in 0..count {
         if n == count / 2 {
             // Stop the topic's leader without a leadership transfer, while it is sending messages to the queues.
             let leads = |node: &Node| {
-                let group = node.replicas().group(part);
+                let group = node.replicas().group(partition);
                 group.is_some_and(|group| group.is_leader())
             };
             let leader = nodes.iter().position(leads).expect("a leader");
@@ -208,7 +208,9 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
                 attempt: None,
                 wait_ms: 0,
             };
-            let received = broker.receive_from_part(&queue, partition, options).await;
+            let received = broker
+                .receive_from_partition(&queue, partition, options)
+                .await;
             for message in received.expect("a leader").messages {
                 let id = [got.len() as u8; 16];
                 let moved = broker.move_claimed(&queue, message.receipt, "", &letters, id);

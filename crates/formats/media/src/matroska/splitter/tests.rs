@@ -9,11 +9,11 @@ use super::*;
 
 const FRAGMENT_BYTES_MAX: usize = 4096;
 
-fn split(body: &[u8], part: usize) -> (Vec<Piece>, Option<SplitError>) {
+fn split(body: &[u8], chunk_len: usize) -> (Vec<Piece>, Option<SplitError>) {
     let mut splitter = Splitter::new(FRAGMENT_BYTES_MAX);
     let mut pieces = Vec::new();
-    for part in body.chunks(part) {
-        match splitter.push(Bytes::copy_from_slice(part)) {
+    for chunk_len in body.chunks(chunk_len) {
+        match splitter.push(Bytes::copy_from_slice(chunk_len)) {
             Ok(more) => pieces.extend(more),
             Err(error) => return (pieces, Some(error)),
         }
@@ -81,12 +81,12 @@ fn output_is_independent_of_chunk_size() {
         .chain(fragment(1000, [&own[..], &second].concat()))
         .chain(fragment(2000, third))
         .collect();
-    for part in [1, 2, 7, 64, 1000, body.len()] {
-        let (pieces, error) = split(&body, part);
+    for chunk_len in [1, 2, 7, 64, 1000, body.len()] {
+        let (pieces, error) = split(&body, chunk_len);
         assert_eq!(
             (joined(pieces), error),
             (expected.clone(), None),
-            "in parts of {part}"
+            "in parts of {chunk_len}"
         );
     }
 }
@@ -189,18 +189,18 @@ fn invalid_bodies_return_aws_error_ids() {
         ),
     ];
     for (number, body) in cases {
-        for part in [1, 10_000] {
+        for chunk_len in [1, 10_000] {
             // In this case the first bytes are invalid, so no header is prepended.
             let body = if number == 4006 && body[0] == b'R' {
                 body.clone()
             } else {
                 [header(), body.clone()].concat()
             };
-            let (_, error) = split(&body, part);
+            let (_, error) = split(&body, chunk_len);
             assert_eq!(
                 error.map(|error| error.id_and_code().0),
                 Some(number),
-                "in parts of {part}"
+                "in parts of {chunk_len}"
             );
         }
     }
@@ -217,13 +217,13 @@ fn complete_pieces_are_returned_before_an_error() {
 proptest! {
     /// Any corruption gives pieces or an error, and the output is not larger than the input.
     #[test]
-    fn corrupt_input_never_panics(changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6), part in 1_usize..200) {
+    fn corrupt_input_never_panics(changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6), chunk_len in 1_usize..200) {
         let mut body = [header(), element(id::CLUSTER, &content(0)), unsized_element(id::CLUSTER), content(1000)].concat();
         for (place, byte) in changes {
             let place = place.index(body.len());
             body[place] = byte;
         }
-        let (pieces, _) = split(&body, part);
+        let (pieces, _) = split(&body, chunk_len);
         let given: usize = pieces.iter().map(|piece| if let Piece::Data(data) | Piece::Header(data) = piece { data.len() } else { 0 }).sum();
         // Sizes may be re-encoded with more bytes.
         prop_assert!(given <= body.len() + 64);

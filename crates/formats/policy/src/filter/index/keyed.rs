@@ -14,7 +14,7 @@ use crate::cidr::Cidr;
 
 /// These costs estimate how many messages satisfy a condition, to choose the term under which a policy is indexed. The
 /// number of policies that are already indexed under the condition is added.
-const COST_PART: usize = 16;
+const COST_PARTIAL_MATCH: usize = 16;
 const COST_RANGE: usize = 256;
 const COST_ANY: usize = 1 << 20;
 
@@ -147,15 +147,17 @@ impl Keyed {
             Condition::Equals(Scalar::Text(text)) => count(self.texts.get(text)),
             Condition::Equals(Scalar::Number(number)) => count(self.numbers.get(number)),
             Condition::Equals(Scalar::OutOfRange(text)) => count(self.out_of_range.get(text)),
-            Condition::Equals(scalar) => COST_PART + self.literals[literal_index(scalar)].len(),
+            Condition::Equals(scalar) => {
+                COST_PARTIAL_MATCH + self.literals[literal_index(scalar)].len()
+            }
             Condition::IgnoreCase(text) => 1 + count(self.ignoring_case.get(text)),
-            Condition::Prefix(prefix) => COST_PART + count(self.prefixes.get(prefix)),
-            Condition::Suffix(suffix) => COST_PART + count(self.suffixes.get(suffix)),
+            Condition::Prefix(prefix) => COST_PARTIAL_MATCH + count(self.prefixes.get(prefix)),
+            Condition::Suffix(suffix) => COST_PARTIAL_MATCH + count(self.suffixes.get(suffix)),
             Condition::Wildcard(wildcard) => {
                 let same = self.wildcards.get(wildcard.beginning());
-                COST_PART + same.map_or(0, BTreeMap::len)
+                COST_PARTIAL_MATCH + same.map_or(0, BTreeMap::len)
             }
-            Condition::Cidr(range) => COST_PART + count(self.cidrs.get(range)),
+            Condition::Cidr(range) => COST_PARTIAL_MATCH + count(self.cidrs.get(range)),
             Condition::Range(low, high) => COST_RANGE + self.ranges.len(*low, *high),
             Condition::Exists
             | Condition::PrefixIgnoringCase(_)

@@ -9,7 +9,7 @@ use crate::work::Budget;
 /// Prefixes or suffixes, each with a value.
 #[derive(Debug)]
 pub(super) struct ByLength<T> {
-    parts: HashMap<Arc<str>, T>,
+    affixes: HashMap<Arc<str>, T>,
     /// The number of affixes of each length in bytes.
     lengths: BTreeMap<usize, usize>,
 }
@@ -17,37 +17,37 @@ pub(super) struct ByLength<T> {
 impl<T> Default for ByLength<T> {
     fn default() -> Self {
         Self {
-            parts: HashMap::new(),
+            affixes: HashMap::new(),
             lengths: BTreeMap::new(),
         }
     }
 }
 
 impl<T: Default> ByLength<T> {
-    pub(super) fn entry(&mut self, part: &Arc<str>) -> &mut T {
-        if !self.parts.contains_key(part) {
-            *self.lengths.entry(part.len()).or_default() += 1;
+    pub(super) fn entry(&mut self, affix: &Arc<str>) -> &mut T {
+        if !self.affixes.contains_key(affix) {
+            *self.lengths.entry(affix.len()).or_default() += 1;
         }
-        self.parts.entry(Arc::clone(part)).or_default()
+        self.affixes.entry(Arc::clone(affix)).or_default()
     }
 
-    pub(super) fn get(&self, part: &str) -> Option<&T> {
-        self.parts.get(part)
+    pub(super) fn get(&self, affix: &str) -> Option<&T> {
+        self.affixes.get(affix)
     }
 
     /// Updates the value of an affix. `change` returns whether the affix can be removed.
-    pub(super) fn change(&mut self, part: &str, change: impl FnOnce(&mut T) -> bool) {
-        let Some(known) = self.parts.get_mut(part) else {
+    pub(super) fn change(&mut self, affix: &str, change: impl FnOnce(&mut T) -> bool) {
+        let Some(known) = self.affixes.get_mut(affix) else {
             return;
         };
         if !change(known) {
             return;
         }
-        self.parts.remove(part);
-        if let Some(count) = self.lengths.get_mut(&part.len()) {
+        self.affixes.remove(affix);
+        if let Some(count) = self.lengths.get_mut(&affix.len()) {
             *count -= 1;
             if *count == 0 {
-                self.lengths.remove(&part.len());
+                self.lengths.remove(&affix.len());
             }
         }
     }
@@ -61,7 +61,7 @@ impl<T: Default> ByLength<T> {
         self.lengths
             .range(..=text.len())
             .take_while(|(length, _)| budget.spend(LOOKUP_COST + **length))
-            .filter_map(|(length, _)| self.parts.get(text.get(..*length)?))
+            .filter_map(|(length, _)| self.affixes.get(text.get(..*length)?))
     }
 
     /// The values of all stored suffixes of the text.
@@ -73,7 +73,7 @@ impl<T: Default> ByLength<T> {
         self.lengths
             .range(..=text.len())
             .take_while(|(length, _)| budget.spend(LOOKUP_COST + **length))
-            .filter_map(|(length, _)| self.parts.get(text.get(text.len() - length..)?))
+            .filter_map(|(length, _)| self.affixes.get(text.get(text.len() - length..)?))
     }
 }
 
@@ -85,18 +85,18 @@ mod tests {
 
     #[test]
     fn lookup_finds_all_prefixes_and_suffixes() {
-        let mut parts: ByLength<u32> = ByLength::default();
-        for (number, part) in ["", "a", "ab", "b", "é", "abc"].into_iter().enumerate() {
-            *parts.entry(&part.into()) = number as u32;
+        let mut affixes: ByLength<u32> = ByLength::default();
+        for (number, affix) in ["", "a", "ab", "b", "é", "abc"].into_iter().enumerate() {
+            *affixes.entry(&affix.into()) = number as u32;
         }
         let begins = |text| {
-            parts
+            affixes
                 .beginnings(text, &Budget::unlimited())
                 .copied()
                 .collect::<Vec<_>>()
         };
         let ends = |text| {
-            parts
+            affixes
                 .endings(text, &Budget::unlimited())
                 .copied()
                 .collect::<Vec<_>>()
@@ -106,15 +106,15 @@ mod tests {
         assert_eq!(begins(""), [0]);
         assert_eq!(ends("aab"), [0, 3, 2]);
         assert_eq!(ends("aé"), [0, 4]);
-        parts.change("ab", |_| true);
-        parts.change("a", |_| false);
+        affixes.change("ab", |_| true);
+        affixes.change("a", |_| false);
         assert_eq!(
-            parts
+            affixes
                 .beginnings("abd", &Budget::unlimited())
                 .copied()
                 .collect::<Vec<_>>(),
             [0, 1]
         );
-        assert!(!parts.lengths.contains_key(&3) || parts.get("abc").is_some());
+        assert!(!affixes.lengths.contains_key(&3) || affixes.get("abc").is_some());
     }
 }

@@ -22,7 +22,7 @@ use levada_types::SpanContext;
 
 pub use self::lease::{LEASE, LEASE_RENEWAL};
 pub use self::poller::drain_queue;
-pub use self::receiver::receive_part;
+pub use self::receiver::receive_partition;
 use crate::limits::BatchLimit;
 use crate::retry::Disposition;
 

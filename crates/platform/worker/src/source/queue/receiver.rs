@@ -99,7 +99,7 @@ fn options(max: usize) -> ReceiveOptions {
 /// # Errors
 /// The partition is unavailable.
 #[boxed]
-pub async fn receive_part(
+pub async fn receive_partition(
     host: &Host,
     owner: Owner,
     (queue, partition): (&Queue, PartitionId),
@@ -119,7 +119,7 @@ pub async fn receive_part(
         // The queue may have grown during the wait.
         estimate.total_bytes = estimate.total_bytes.and_then(|_| resident());
         if estimate.try_grow(&host.memory.input, &mut permit, estimate.bytes(max)) {
-            let received = broker.receive_from_part(queue, partition, options(max));
+            let received = broker.receive_from_partition(queue, partition, options(max));
             let mut messages = received.await?.messages;
             let cost = |message: &ReceivedMessage| estimate.cost(message.record.payload.len());
             let costs: Vec<_> = messages.iter().map(cost).collect();

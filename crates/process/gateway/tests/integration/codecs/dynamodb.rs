@@ -37,15 +37,15 @@ fn exercise(request: &Request) {
     match request {
         Request::PutItem(r) => drop(r.condition()),
         Request::DeleteItem(r) => drop(r.condition()),
-        Request::UpdateItem(r) => drop(r.parts()),
+        Request::UpdateItem(r) => drop(r.parse_expressions()),
         Request::GetItem(r) => drop(r.projection()),
-        Request::Query(r) => drop(r.parts("h", Some("r"))),
-        Request::Scan(r) => drop(r.parts()),
+        Request::Query(r) => drop(r.parse_expressions("h", Some("r"))),
+        Request::Scan(r) => drop(r.parse_expressions()),
         Request::TransactWriteItems(r) => {
             r.transact_items
                 .iter()
                 .flatten()
-                .for_each(|item| drop(item.part()));
+                .for_each(|item| drop(item.parse()));
         }
         _ => {}
     }

@@ -17,11 +17,11 @@ impl<V> Default for CredentialCache<V> {
 }
 
 /// Returns the cache key of a credential. It is a hash, so that the cache does not retain the secret.
-pub(super) fn key(parts: &[&str]) -> [u8; 32] {
+pub(super) fn key(fields: &[&str]) -> [u8; 32] {
     let mut text = Vec::new();
-    for part in parts {
-        text.extend_from_slice(&(part.len() as u64).to_be_bytes());
-        text.extend_from_slice(part.as_bytes());
+    for field in fields {
+        text.extend_from_slice(&(field.len() as u64).to_be_bytes());
+        text.extend_from_slice(field.as_bytes());
     }
     let mut key = [0; 32];
     key.copy_from_slice(digest(&SHA256, &text).as_ref());

@@ -50,12 +50,12 @@ fn claims(
     key: &[u8],
 ) -> (Value, Value) {
     let (text, signature) = token.rsplit_once('.').unwrap();
-    let decode = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part).unwrap();
+    let decode = |segment: &str| BASE64_URL_SAFE_NO_PAD.decode(segment).unwrap();
     UnparsedPublicKey::new(algorithm, key)
         .verify(text.as_bytes(), &decode(signature))
         .unwrap();
     let (header, claims) = text.split_once('.').unwrap();
-    let json = |part| serde_json::from_slice(&decode(part)).unwrap();
+    let json = |segment| serde_json::from_slice(&decode(segment)).unwrap();
     (json(header), json(claims))
 }
 

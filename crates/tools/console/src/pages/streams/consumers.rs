@@ -5,7 +5,7 @@ use levada_admin_model::topology::{Kind, Node};
 use maud::{Markup, html};
 
 use crate::documents::Refusal;
-use crate::pages::parts::{age, refused};
+use crate::pages::components::{age, refused};
 use crate::view::View;
 use crate::{chart, topology, words};
 

@@ -5,12 +5,12 @@ use levada_types::QueueId;
 
 use super::{Catalog, Name, is_fifo};
 use crate::effects::Effects;
-use crate::proto::{AddParts, CatalogRefusal as Refusal};
+use crate::proto::{AddPartitions, CatalogRefusal as Refusal};
 
 impl Catalog {
     /// The partitions of a queue or topic, if it can gain more. A FIFO resource cannot, because its message groups
     /// would move.
-    pub fn growable_parts(&self, id: QueueId) -> Option<&[u32]> {
+    pub fn growable_partitions(&self, id: QueueId) -> Option<&[u32]> {
         match self.queue(id) {
             Some(row) => (!is_fifo(row) && row.subscription == 0).then_some(&row.partitions),
             None => self
@@ -20,21 +20,21 @@ impl Catalog {
         }
     }
 
-    pub(super) fn add_parts(
+    pub(super) fn add_partitions(
         &mut self,
-        command: AddParts,
+        command: AddPartitions,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         let id = QueueId(command.id);
-        let current = self.growable_parts(id).ok_or(Refusal::NoSuchQueue)?;
-        if current.len() != command.if_parts as usize {
+        let current = self.growable_partitions(id).ok_or(Refusal::NoSuchQueue)?;
+        if current.len() != command.if_partition_count as usize {
             return Err(Refusal::Changed);
         }
         let mut added = command.partitions;
         added.sort_unstable();
         added.dedup();
         added.retain(|partition| !current.contains(partition));
-        self.count_in(&added, true);
+        self.adjust_resource_counts(&added, true);
         effects.catalog_queues.push(id);
         if let Some(row) = self.queues.get_mut(&id.0) {
             row.partitions.extend(added);

@@ -22,7 +22,7 @@ pub(super) enum Span {
     Whole,
 }
 
-pub(super) struct Part {
+pub(super) struct Section {
     pub(super) object: TieredObject,
     pub(super) key: Option<ObjectKey>,
     pub(super) span: Span,
@@ -37,7 +37,7 @@ pub(super) struct Content {
     pub(super) records: Arc<[BlockRecords]>,
 }
 
-impl Part {
+impl Section {
     pub(super) fn range(&self) -> Range<usize> {
         match &self.span {
             Span::Header => 0..HEADER_BYTES,

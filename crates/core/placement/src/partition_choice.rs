@@ -31,14 +31,18 @@ impl OpenPartition {
 
 /// Chooses the partitions of a new queue, preferring distinct leaders, then the lowest load, then the fewest queues.
 /// Ties are broken by the distance from the position that the queue's name hashes to.
-pub fn choose_parts(partitions: &[OpenPartition], parts: usize, name: &str) -> Vec<u32> {
+pub fn choose_partitions(
+    partitions: &[OpenPartition],
+    partition_count: usize,
+    name: &str,
+) -> Vec<u32> {
     let hash = name.bytes().fold(0usize, |h, b| {
         h.wrapping_mul(31).wrapping_add(usize::from(b))
     });
     let mut left: Vec<(usize, OpenPartition)> = partitions.iter().copied().enumerate().collect();
     let mut leaders: BTreeSet<Option<NodeId>> = BTreeSet::new();
     let mut chosen = Vec::new();
-    while chosen.len() < parts {
+    while chosen.len() < partition_count {
         let count = partitions.len();
         let Some(best) = (0..left.len()).min_by_key(|n| {
             let (place, partition) = left[*n];
@@ -84,12 +88,12 @@ mod tests {
             (2, 0, 0),
             (3, 0, 0),
         ]);
-        let chosen = choose_parts(&fresh, 3, "orders");
+        let chosen = choose_partitions(&fresh, 3, "orders");
         let follows = |a: u32, b: u32| a % 6 + 1 == b;
         assert!(follows(chosen[0], chosen[1]) && follows(chosen[1], chosen[2]));
         assert_ne!(
             chosen,
-            choose_parts(&fresh, 3, "invoices"),
+            choose_partitions(&fresh, 3, "invoices"),
             "the choice depends on the name"
         );
         // A busy partition, partitions that other queues use, and several partitions with the same leader.
@@ -100,10 +104,10 @@ mod tests {
             (2, 0, 5),
             (1, 0, 0),
         ]);
-        let mut chosen = choose_parts(&used, 2, "orders");
+        let mut chosen = choose_partitions(&used, 2, "orders");
         assert_eq!(chosen[0], 5);
         assert!([3, 4].contains(&chosen[1]), "distinct leaders come first");
-        chosen = choose_parts(&used, 9, "orders");
+        chosen = choose_partitions(&used, 9, "orders");
         assert_eq!(
             (chosen.len(), chosen[4]),
             (5, 1),
@@ -111,7 +115,7 @@ mod tests {
         );
         // A small difference in load is ignored.
         let alike = open(&[(1, 70_000, 3), (2, 120_000, 2)]);
-        assert_eq!(choose_parts(&alike, 1, "orders"), [2]);
-        assert!(choose_parts(&[], 3, "orders").is_empty());
+        assert_eq!(choose_partitions(&alike, 1, "orders"), [2]);
+        assert!(choose_partitions(&[], 3, "orders").is_empty());
     }
 }

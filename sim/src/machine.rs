@@ -318,7 +318,7 @@ impl Machine {
         Environment {
             host: Host {
                 wall: Arc::new(wall),
-                blocking: Blocking::InPlace,
+                blocking: Blocking::Inline,
                 end_process: Arc::new(move || ends.store(true, Ordering::Relaxed)),
             },
             transport: Some(transport),

@@ -103,7 +103,7 @@ pub(crate) struct Arrival {
     /// The message group, on a FIFO topic.
     pub(crate) group: Option<u64>,
     /// Its partition and position in the queue.
-    pub(crate) place: (PartitionId, u64),
+    pub(crate) location: (PartitionId, u64),
 }
 
 /// A subscription filter. Each matches a different half of the messages.

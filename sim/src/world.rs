@@ -323,10 +323,10 @@ impl World {
             }
             for group in groups {
                 let applied_index = group.applied_index();
-                let place = &mut self.hashed[id][group.id().0 as usize];
-                let due = applied_index != *place && applied_index.is_multiple_of(hash_every);
+                let last_hashed = &mut self.hashed[id][group.id().0 as usize];
+                let due = applied_index != *last_hashed && applied_index.is_multiple_of(hash_every);
                 let state = due.then(|| {
-                    *place = applied_index;
+                    *last_hashed = applied_index;
                     let mut hasher = DefaultHasher::new();
                     group
                         .read(|partition| partition.snapshot())

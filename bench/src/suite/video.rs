@@ -69,10 +69,10 @@ fn header() -> Vec<u8> {
 fn fragment(timecode_ms: usize) -> Vec<Vec<u8>> {
     let frame = vec![7; CAMERA_BYTES_PER_S / FRAMES_PER_S];
     let count = FRAGMENT_SECS * FRAMES_PER_S;
-    let frames = (0..count).map(|place| {
-        let at_ms = u16::try_from(place * 1_000 / FRAMES_PER_S).unwrap_or(0);
+    let frames = (0..count).map(|index| {
+        let at_ms = u16::try_from(index * 1_000 / FRAMES_PER_S).unwrap_or(0);
         let [high, low] = at_ms.to_be_bytes();
-        let flags = if place == 0 { 0x80 } else { 0 };
+        let flags = if index == 0 { 0x80 } else { 0 };
         element(&[0xA3], &[&[0x81, high, low, flags], &frame[..]].concat())
     });
     let mut pieces: Vec<Vec<u8>> = frames.collect();
@@ -279,10 +279,10 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
     create(node, "archive").await?;
     let mut camera = Camera::open(node, "archive", start_s).await?;
     let since = Instant::now();
-    for place in 0..fragments {
-        let pieces = fragment(place * FRAGMENT_SECS * 1_000);
+    for index in 0..fragments {
+        let pieces = fragment(index * FRAGMENT_SECS * 1_000);
         camera.send(&pieces.concat()).await?;
-        if place >= AHEAD {
+        if index >= AHEAD {
             camera.kept().await?;
         }
     }
@@ -294,8 +294,8 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
     let mut took = Histogram::<u64>::new(3).map_err(said)?;
     for number in 0..SEEKS {
         // A prime stride scatters the seeks across the archive.
-        let place = number * 7_919 % fragments;
-        let at_s = start_s + (place * FRAGMENT_SECS) as u64;
+        let index = number * 7_919 % fragments;
+        let at_s = start_s + (index * FRAGMENT_SECS) as u64;
         let selector =
             format!("{{\"StartSelectorType\":\"PRODUCER_TIMESTAMP\",\"StartTimestamp\":{at_s}}}");
         let asked = Instant::now();

@@ -24,10 +24,10 @@ use levada_types::Timestamp;
 use levada_types::calendar::{BasicTime, utc};
 use serde_json::{Value, json};
 
+use crate::backup_location::{BackupLocation, FileWriter};
 use crate::connection::{NodeArgs, variable};
 use crate::document::parse;
 use crate::error::Error;
-use crate::place::{FileWriter, Place};
 use crate::words::print;
 
 pub(crate) use restore::{RestoreOptions, restore_backup};
@@ -135,13 +135,13 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     let name = options
         .keep
         .map(|_| BasicTime::of(Timestamp::from_millis(now_ms())).to_string());
-    let place = match &name {
-        Some(name) => Place::new(&named.join(name), &options.at.node.aws).await?,
-        None => Place::new(&named, &options.at.node.aws).await?,
+    let destination = match &name {
+        Some(name) => BackupLocation::new(&named.join(name), &options.at.node.aws).await?,
+        None => BackupLocation::new(&named, &options.at.node.aws).await?,
     };
-    place.expect_empty().await.map_err(|error| match error {
+    destination.expect_empty().await.map_err(|error| match error {
         Error::Io(error) => Error::Message(format!(
-            "cannot write the backup to {place}: {error}; specify a new or empty directory that \
+            "cannot write the backup to {destination}: {error}; specify a new or empty directory that \
              is writable"
         )),
         other => other,
@@ -165,18 +165,25 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     let before = begun.partitions.into_iter();
     let before: BTreeMap<_, _> = before.map(|(id, marks)| (id, seen(marks))).collect();
     let mut captures = Captures::new(before);
-    let files = fetch_all(&client, &place, begun.cut, &mut captures, seal.as_ref()).await;
+    let files = fetch_all(
+        &client,
+        &destination,
+        begun.cut,
+        &mut captures,
+        seal.as_ref(),
+    )
+    .await;
     if captures.is_repeating() {
         hold_acks(&client, false).await;
     }
     let mut manifest = Manifest::new(begun.cluster, began_ms, wrapped);
     manifest.partitions = files?.into_values().collect();
-    place.write_manifest(&manifest).await?;
+    destination.write_manifest(&manifest).await?;
     let gaps = manifest.gaps();
     record(&client, Kind::Full, began, None, gaps).await;
     let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
     let words = format!(
-        "{} partitions, {bytes} bytes: backup to {place} is {}\n",
+        "{} partitions, {bytes} bytes: backup to {destination} is {}\n",
         manifest.partitions.len(),
         completeness(gaps)
     );
@@ -192,7 +199,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
             "older backups were not deleted, because they may contain the data that this one lacks",
         );
     } else if let Some(keep) = options.keep {
-        let all = Place::new(&named, &options.at.node.aws).await?;
+        let all = BackupLocation::new(&named, &options.at.node.aws).await?;
         delete_old(&all, keep).await.map_err(|error| {
             Error::Message(format!(
                 "the backup succeeded, but older backups could not be deleted: {error}"
@@ -246,7 +253,7 @@ async fn record(
 /// Copies all partitions and then the catalog, until the copies are consistent.
 async fn fetch_all(
     client: &Client,
-    place: &Place,
+    destination: &BackupLocation,
     cut: Option<u64>,
     captures: &mut Captures,
     seal: Option<&Arc<Seal>>,
@@ -268,14 +275,15 @@ async fn fetch_all(
                     done + 1,
                     numbers.len()
                 ));
-                let (summary, seen) = fetch(client, place, *number, cut, seal.cloned()).await?;
+                let (summary, seen) =
+                    fetch(client, destination, *number, cut, seal.cloned()).await?;
                 summary.gaps.warnings().for_each(|warning| warn(&warning));
                 captures.take(*number, seen);
                 files.insert(*number, summary);
             }
         }
         log("copying the catalog (cluster metadata)");
-        let (summary, seen) = fetch(client, place, CATALOG, cut, seal.cloned()).await?;
+        let (summary, seen) = fetch(client, destination, CATALOG, cut, seal.cloned()).await?;
         files.insert(CATALOG, summary);
         if captures.take_catalog(seen, &warn) {
             return Ok(files);
@@ -301,7 +309,7 @@ fn is_time(name: &str) -> bool {
 }
 
 /// Deletes the backups that are older than the last `keep` complete ones. Names that are not timestamps are ignored.
-async fn delete_old(all: &Place, keep: u32) -> Result<(), Error> {
+async fn delete_old(all: &BackupLocation, keep: u32) -> Result<(), Error> {
     for name in too_old(&all.backups().await?, keep) {
         all.delete(name).await?;
         log(&format!("deleted old backup {name}"));
@@ -338,7 +346,7 @@ fn sealed_by(key: DataKey) -> Result<(Arc<Seal>, WrappedKey), Error> {
 /// Copies one partition into its file.
 async fn fetch(
     client: &Client,
-    place: &Place,
+    destination: &BackupLocation,
     partition: u32,
     cut: Option<u64>,
     seal: Option<Arc<Seal>>,
@@ -349,7 +357,7 @@ async fn fetch(
     };
     let opened = client.admin::<Value>("backup/open", &request).await?;
     let session: Session = parse(&opened)?;
-    let mut writer = place.create(partition, session.applied_index, seal)?;
+    let mut writer = destination.create(partition, session.applied_index, seal)?;
     if let Err(error) = copy(client, &session, &mut writer).await {
         writer.abandon().await;
         return Err(error);

@@ -4,6 +4,7 @@
 mod agent;
 mod auth;
 mod backup;
+mod backup_location;
 mod bench;
 mod certs;
 mod cluster;
@@ -19,7 +20,6 @@ mod kubernetes;
 mod lease;
 mod manual;
 mod master_keys;
-mod place;
 mod quotas;
 mod recover;
 mod reset;

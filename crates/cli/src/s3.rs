@@ -273,7 +273,7 @@ impl Upload {
 }
 
 impl Source for Bucket {
-    fn place(&self) -> PathBuf {
+    fn location(&self) -> PathBuf {
         self.location.url().into()
     }
 

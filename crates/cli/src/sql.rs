@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use levada_client::{Client, Settings};
-use levada_sql::{Access, Engine, Form, From as Beginning, Place, Query, SqlError};
+use levada_sql::{Access, Engine, FlinkInstallation, Form, From as Beginning, Query, SqlError};
 use thiserror::Error;
 
 use crate::connection::{ProfileArgs, resolve, variable};
@@ -187,7 +187,10 @@ async fn ask(options: Options) -> Result<(), Error> {
         },
         store,
         from: options.from,
-        engine: gateway.map_or_else(|| Engine::Here(place(options.flink)), Engine::Cluster),
+        engine: gateway.map_or_else(
+            || Engine::Here(flink_installation(options.flink)),
+            Engine::Cluster,
+        ),
         parallelism: options.parallelism.map(usize::from),
         makes: options.create,
         savepoint: options.savepoint,
@@ -241,10 +244,10 @@ fn read(file: Option<PathBuf>, execute: Option<String>) -> Result<(String, Strin
 }
 
 /// Locates Flink and Java.
-fn place(flink: Option<PathBuf>) -> Place {
+fn flink_installation(flink: Option<PathBuf>) -> FlinkInstallation {
     let home = variable("HOME").map(PathBuf::from).unwrap_or_default();
     let java = variable("JAVA_HOME").map(|home| PathBuf::from(home).join("bin/java"));
-    Place {
+    FlinkInstallation {
         flink: flink.unwrap_or_else(|| home.join(".cache/levada/flink")),
         java: java.unwrap_or_else(|| "java".into()),
         launcher: launcher(),

@@ -136,7 +136,7 @@ pub fn policies(data: &[u8]) -> bool {
     let Ok(policy) = iam::Policy::parse(text).or_else(|_| iam::Policy::parse_identity(text)) else {
         return false;
     };
-    iam::statement_places(text);
+    iam::statement_positions(text);
     policy.is_public();
     let mut context = iam::Context::new();
     context.insert("aws:username", value);

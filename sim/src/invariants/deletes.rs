@@ -7,15 +7,15 @@ use levada_types::{PartitionId, QueueId, Receipt};
 use super::{Invariant, Verdict};
 use crate::event::Event;
 
-type Place = (PartitionId, QueueId, u64);
+type MessageLocation = (PartitionId, QueueId, u64);
 
 #[derive(Default)]
 pub(super) struct Deletes {
     /// When each message's delete was first acknowledged.
-    deleted: BTreeMap<Place, u64>,
+    deleted: BTreeMap<MessageLocation, u64>,
 }
 
-fn place(receipt: &Receipt) -> Place {
+fn location(receipt: &Receipt) -> MessageLocation {
     (receipt.partition, receipt.queue, receipt.position)
 }
 
@@ -27,14 +27,16 @@ impl Invariant for Deletes {
     fn see(&mut self, event: &Event) -> Verdict {
         match event {
             Event::DeleteAcknowledged { copy, at_ms, .. } => {
-                self.deleted.entry(place(&copy.receipt)).or_insert(*at_ms);
+                self.deleted
+                    .entry(location(&copy.receipt))
+                    .or_insert(*at_ms);
                 Ok(())
             }
             Event::Received {
                 copies, begun_ms, ..
             } => {
                 for copy in copies {
-                    let deleted = self.deleted.get(&place(&copy.receipt));
+                    let deleted = self.deleted.get(&location(&copy.receipt));
                     if let Some(at) = deleted.filter(|at| *at < begun_ms) {
                         return Err(format!(
                             "{copy:?} was deleted at {at} ms, and a receive of {begun_ms} ms gave it"

@@ -257,11 +257,15 @@ impl Ledger {
         let probes = arrivals
             .iter()
             .filter(|(_, record)| Some(*record) == self.probe);
-        let places: Vec<_> = probes.map(|(at, _)| at).collect();
-        if places.is_empty() || !places.iter().all(|at| at.contains(&flow.new_target())) {
+        let destinations: Vec<_> = probes.map(|(at, _)| at).collect();
+        if destinations.is_empty()
+            || !destinations
+                .iter()
+                .all(|at| at.contains(&flow.new_target()))
+        {
             return broken(
                 "an update reaches running work",
-                format!("record {:?} went to {places:?}", self.probe),
+                format!("record {:?} went to {destinations:?}", self.probe),
             );
         }
         if !self.is_restored && matches!(flow, Flow::DirectToBucket | Flow::StreamToBucket) {

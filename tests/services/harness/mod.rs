@@ -138,7 +138,7 @@ fn run_on_this_thread(config: Config, test: Test) {
         let environment = Environment {
             host: Host {
                 wall: Arc::new(move || Timestamp::from_millis(clock.now_ms())),
-                blocking: Blocking::InPlace,
+                blocking: Blocking::Inline,
                 end_process: Arc::new(|| panic!("the node aborted")),
             },
             ..disk.environment()

@@ -30,30 +30,33 @@ const LARGER: &[(&str, usize, &str)] = &[
 const ACYCLIC: &[&str] = &["core/broker"];
 
 /// The path of a module or an item, relative to the crate root.
-type Place = Vec<String>;
+type ItemPath = Vec<String>;
 
 #[derive(Default)]
 struct Module {
     file: String,
     /// The names that it imports from the same crate. A glob's name is `*` followed by its path.
-    names: BTreeMap<String, Place>,
+    names: BTreeMap<String, ItemPath>,
     /// The names that it defines.
     defined: BTreeSet<String>,
     /// The paths in the same crate that it depends on.
-    needs: Vec<Place>,
+    needs: Vec<ItemPath>,
 }
 
-type Modules = BTreeMap<Place, Module>;
+type Modules = BTreeMap<ItemPath, Module>;
 
 /// The direct imports of each file or module. Every imported name is also a key.
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
 /// Checks `(path, text)` pairs, and returns the findings.
 pub(super) fn check(files: &[(String, String)]) -> Vec<String> {
-    let mut crates: BTreeMap<&str, Vec<(Place, &str, &str)>> = BTreeMap::new();
+    let mut crates: BTreeMap<&str, Vec<(ItemPath, &str, &str)>> = BTreeMap::new();
     for (path, text) in files {
-        if let Some((name, place)) = module_of(path) {
-            crates.entry(name).or_default().push((place, path, text));
+        if let Some((name, module_path)) = module_of(path) {
+            crates
+                .entry(name)
+                .or_default()
+                .push((module_path, path, text));
         }
     }
     let (mut findings, mut limited) = (Vec::new(), Vec::new());
@@ -113,13 +116,14 @@ fn judge(circles: &[Vec<String>], larger: &[(&str, usize, &str)]) -> Vec<String>
     too_large.chain(smaller).collect()
 }
 
-fn modules(files: &[(Place, &str, &str)]) -> Modules {
-    let places: BTreeSet<&Place> = files.iter().map(|(place, ..)| place).collect();
-    let read = |(place, path, text): &(Place, &str, &str)| {
+fn modules(files: &[(ItemPath, &str, &str)]) -> Modules {
+    let module_paths: BTreeSet<&ItemPath> =
+        files.iter().map(|(module_path, ..)| module_path).collect();
+    let read = |(module_path, path, text): &(ItemPath, &str, &str)| {
         let text = text.split("#[cfg(test)]\nmod ").next().unwrap_or(text);
-        let module = read(place, &production_code(text), &places);
+        let module = read(module_path, &production_code(text), &module_paths);
         (
-            place.clone(),
+            module_path.clone(),
             Module {
                 file: (*path).to_owned(),
                 ..module
@@ -129,7 +133,7 @@ fn modules(files: &[(Place, &str, &str)]) -> Modules {
     files.iter().map(read).collect()
 }
 
-fn read(place: &Place, code: &str, places: &BTreeSet<&Place>) -> Module {
+fn read(module_path: &ItemPath, code: &str, module_paths: &BTreeSet<&ItemPath>) -> Module {
     let mut module = Module::default();
     let mut body = String::new();
     for statement in code.split_inclusive(';') {
@@ -145,7 +149,7 @@ fn read(place: &Place, code: &str, places: &BTreeSet<&Place>) -> Module {
         body.push_str(&statement[..at]);
         let tree = statement[at + "use ".len()..].trim_end_matches(';');
         for (name, path) in leaves(tree, &[]) {
-            if let Some(path) = inside(place, &path, places) {
+            if let Some(path) = inside(module_path, &path, module_paths) {
                 if !line.contains("pub") {
                     module.needs.push(path.clone());
                 }
@@ -169,9 +173,11 @@ fn read(place: &Place, code: &str, places: &BTreeSet<&Place>) -> Module {
     }
     let paths = words.iter().filter(|word| word.contains("::"));
     for path in paths {
-        let path: Place = path.split("::").map(str::to_owned).collect();
+        let path: ItemPath = path.split("::").map(str::to_owned).collect();
         if !module.names.contains_key(&path[0]) {
-            module.needs.extend(inside(place, &path, places));
+            module
+                .needs
+                .extend(inside(module_path, &path, module_paths));
         }
     }
     module
@@ -190,13 +196,13 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// Flattens a `use` tree into the imported names and their paths.
-fn leaves(tree: &str, before: &[String]) -> Vec<(String, Place)> {
+fn leaves(tree: &str, before: &[String]) -> Vec<(String, ItemPath)> {
     let tree = tree.trim();
     let segments = |text: &str| {
         text.split("::")
             .map(|segment| segment.trim().to_owned())
             .filter(|segment| !segment.is_empty())
-            .collect::<Place>()
+            .collect::<ItemPath>()
     };
     if let Some((head, group)) = tree.split_once('{') {
         let before = [before, &segments(head)].concat();
@@ -232,7 +238,11 @@ fn leaves(tree: &str, before: &[String]) -> Vec<(String, Place)> {
 }
 
 /// Resolves a path relative to the crate root. Returns `None` if it refers to another crate.
-fn inside(from: &Place, path: &[String], places: &BTreeSet<&Place>) -> Option<Place> {
+fn inside(
+    from: &ItemPath,
+    path: &[String],
+    module_paths: &BTreeSet<&ItemPath>,
+) -> Option<ItemPath> {
     let (mut base, mut rest) = (from.clone(), path);
     match rest.first()?.as_str() {
         "crate" => return Some(rest[1..].to_vec()),
@@ -245,7 +255,7 @@ fn inside(from: &Place, path: &[String], places: &BTreeSet<&Place>) -> Option<Pl
         }
         child => {
             base.push(child.to_owned());
-            let is_child = places.contains(&base);
+            let is_child = module_paths.contains(&base);
             base.pop();
             if !is_child {
                 return None;
@@ -256,13 +266,13 @@ fn inside(from: &Place, path: &[String], places: &BTreeSet<&Place>) -> Option<Pl
 }
 
 /// The module that defines the item at `path`, following at most `steps` re-exports.
-fn owner(modules: &Modules, path: &[String], steps: usize) -> Option<Place> {
+fn owner(modules: &Modules, path: &[String], steps: usize) -> Option<ItemPath> {
     let known = (0..=path.len())
         .rev()
         .find(|len| modules.contains_key(&path[..*len]))?;
-    let (place, rest) = path.split_at(known);
-    let module = &modules[place];
-    let here = Some(place.to_vec());
+    let (module_path, rest) = path.split_at(known);
+    let module = &modules[module_path];
+    let here = Some(module_path.to_vec());
     let Some(name) = rest.first().filter(|_| steps > 0) else {
         return here;
     };
@@ -296,7 +306,7 @@ fn top_level_cycles(modules: &Modules) -> Vec<Vec<String>> {
 }
 
 /// Modules with the same `label` become one vertex.
-fn import_graph<'a>(modules: &'a Modules, label: impl Fn(&'a Place) -> &'a str) -> Graph {
+fn import_graph<'a>(modules: &'a Modules, label: impl Fn(&'a ItemPath) -> &'a str) -> Graph {
     /// The longest chain of re-exports that is followed.
     const STEPS_MAX: usize = 8;
     let mut graph = Graph::new();

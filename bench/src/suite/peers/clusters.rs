@@ -220,14 +220,14 @@ pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
         let text = format!("{config}listeners.tcp.default = {client}\n");
         let file = written(&path, &text)?;
         let plugins = written(&directory.join("plugins"), "[].\n")?;
-        let place = directory.display().to_string();
+        let node_dir = directory.display().to_string();
         let settings = [
             ("RABBITMQ_NODENAME", format!("bench{number}@localhost")),
             ("RABBITMQ_DIST_PORT", port(&free_address()?)),
             ("RABBITMQ_CONFIG_FILE", file),
             ("RABBITMQ_ENABLED_PLUGINS_FILE", plugins),
-            ("RABBITMQ_MNESIA_BASE", place.clone()),
-            ("RABBITMQ_LOG_BASE", place.clone()),
+            ("RABBITMQ_MNESIA_BASE", node_dir.clone()),
+            ("RABBITMQ_LOG_BASE", node_dir.clone()),
             (
                 "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
                 format!("-setcookie {COOKIE}"),
@@ -235,7 +235,7 @@ pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
             ("ERL_EPMD_PORT", port(&registry)),
             // Makes the start script `exec` the node instead of remaining its parent.
             ("RUNNING_UNDER_SYSTEMD", "1".to_owned()),
-            ("HOME", place),
+            ("HOME", node_dir),
         ];
         let settings: Vec<(&str, &str)> = settings
             .iter()

@@ -16,8 +16,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::block_in_place;
 
 use super::{BackupOptions, completeness, connect, log, now_ms, record, time_of, warn};
+use crate::backup_location::BackupLocation;
 use crate::error::Error;
-use crate::place::Place;
 use crate::words::{bytes_in_words, in_words, print};
 
 /// The delay after a failed backup. It doubles up to the maximum.
@@ -48,7 +48,7 @@ impl Node for AdminApi {
 
 struct Job<'a> {
     options: &'a BackupOptions,
-    place: Place,
+    place: BackupLocation,
     writer: Writer,
 }
 
@@ -57,7 +57,7 @@ pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(
     let aws = &options.at.node.aws;
     let mut job = Job {
         options,
-        place: Place::new(destination, aws).await?,
+        place: BackupLocation::new(destination, aws).await?,
         writer: Writer::new(Options {
             keep: options.keep,
             cache_bytes: (options.cache_mib as usize) << 20,
@@ -100,7 +100,7 @@ pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(
                 ));
                 tokio::time::sleep(delay).await;
                 // The store's credentials may have expired.
-                match Place::new(destination, aws).await {
+                match BackupLocation::new(destination, aws).await {
                     Ok(place) => job.place = place,
                     Err(error) => warn(&error.to_string()),
                 }

@@ -10,10 +10,10 @@ use serde_json::json;
 use tokio::task::block_in_place;
 
 use super::{is_time, log, peers_address, time_of};
+use crate::backup_location::BackupLocation;
 use crate::connection::{ProfileArgs, variable};
 use crate::error::Error;
 use crate::master_keys::{encryption, master_keys};
-use crate::place::Place;
 use crate::words::{bytes_in_words, print};
 
 /// A directory made from a backup.
@@ -76,7 +76,7 @@ enum Layout {
 /// Restores or lists backups.
 pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error> {
     let location = options.place.or(options.from).unwrap_or_default();
-    let mut from = Place::new(&location, &options.aws).await?;
+    let mut from = BackupLocation::new(&location, &options.aws).await?;
     let layout = layout(&from).await?;
     let Some(data) = options.data else {
         return print_list(&list(&from, layout, &options.aws).await?, options.json);
@@ -93,7 +93,7 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
         if !names.contains(&name) {
             return Err(unknown(&name));
         }
-        from = Place::new(&location.join(&name), &options.aws).await?;
+        from = BackupLocation::new(&location.join(&name), &options.aws).await?;
         id = Some(name);
     } else if let (Layout::Single, Some(id)) = (&layout, &id) {
         return Err(unknown(id));
@@ -164,7 +164,7 @@ fn tiering_config() -> Result<Config, Error> {
     config.map_err(|error| Error::Message(error.to_string()))
 }
 
-async fn layout(place: &Place) -> Result<Layout, Error> {
+async fn layout(place: &BackupLocation) -> Result<Layout, Error> {
     match block_in_place(|| place.store().open(MANIFEST_FILE)) {
         Ok(_) => return Ok(Layout::Single),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
@@ -186,8 +186,12 @@ async fn layout(place: &Place) -> Result<Layout, Error> {
     })
 }
 
-async fn list(place: &Place, layout: Layout, aws: &ProfileArgs) -> Result<Vec<Listed>, Error> {
-    let describe = |place: &Place, id: &str| {
+async fn list(
+    place: &BackupLocation,
+    layout: Layout,
+    aws: &ProfileArgs,
+) -> Result<Vec<Listed>, Error> {
+    let describe = |place: &BackupLocation, id: &str| {
         block_in_place(|| Manifest::read(place.store())).map(|manifest| Listed {
             id: id.to_owned(),
             began_ms: Some(manifest.began_ms),
@@ -203,7 +207,7 @@ async fn list(place: &Place, layout: Layout, aws: &ProfileArgs) -> Result<Vec<Li
     };
     let mut backups = Vec::new();
     for id in names {
-        let place = Place::new(&place.store().place().join(&id), aws).await?;
+        let place = BackupLocation::new(&place.store().location().join(&id), aws).await?;
         backups.push(describe(&place, &id).unwrap_or_else(|error| Listed {
             id,
             error: Some(error.to_string()),

@@ -20,7 +20,7 @@ pub(super) struct Definitions {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Queue {
     pub(super) name: String,
-    pub(super) place: Place,
+    pub(super) arn_scope: ArnScope,
     /// The attributes that can be set.
     pub(super) attributes: Texts,
     pub(super) tags: Texts,
@@ -29,7 +29,7 @@ pub(super) struct Queue {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Topic {
     pub(super) name: String,
-    pub(super) place: Place,
+    pub(super) arn_scope: ArnScope,
     pub(super) attributes: Texts,
     pub(super) tags: Texts,
     pub(super) subscriptions: Vec<Subscription>,
@@ -58,12 +58,12 @@ pub(super) struct Stream {
 
 /// The region and account of an ARN.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct ArnScope {
     region: String,
     account: String,
 }
 
-impl Place {
+impl ArnScope {
     /// From an ARN such as `arn:aws:sqs:us-east-1:000000000000:orders`.
     pub(super) fn of(arn: &str) -> Self {
         let mut parts = arn.split(':').skip(3).map(str::to_owned);
@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn arns_are_rewritten_to_target_region_and_account() {
-        let from = Place::of("arn:aws:sqs:elasticmq:000000000000:orders");
-        let to = Place::of("arn:aws:sqs:eu-west-1:123456789012:x");
+        let from = ArnScope::of("arn:aws:sqs:elasticmq:000000000000:orders");
+        let to = ArnScope::of("arn:aws:sqs:eu-west-1:123456789012:x");
         let text = r#"{"a":"arn:aws:sqs:elasticmq:000000000000:dead","b":"arn:aws:iam::000000000000:root","c":"arn:aws:sqs:eu-west-1:999999999999:x"}"#;
         assert_eq!(
             from.moved(text, &to),

@@ -5,14 +5,14 @@
 use levada_types::{QueueName, text_of};
 use serde_json::json;
 
-use super::definitions::{Definitions, Place, Queue, Texts};
+use super::definitions::{ArnScope, Definitions, Queue, Texts};
 use super::hocon::{self, Found, Members, Problem, Value};
 use super::settings::{SETTINGS, Setting, Unit};
 
 /// Maximum size of a configuration file.
 const FILE_BYTES_MAX: usize = 1024 * 1024;
 /// The ARN prefix of a file's queues, until their real region and account are known.
-const PLACE: &str = "arn:aws:sqs:elasticmq:000000000000:";
+const PLACEHOLDER_ARN_PREFIX: &str = "arn:aws:sqs:elasticmq:000000000000:";
 /// The upper limit of `maxReceiveCount`.
 const RECEIVE_COUNT_MAX: u64 = 1_000;
 /// ElasticMQ's default configurations. Its documentation says to include them in every file; they define no queues.
@@ -138,7 +138,7 @@ impl Reader {
                     ),
                 );
             }
-            let policy = json!({ "deadLetterTargetArn": format!("{PLACE}{target}"), "maxReceiveCount": receives_max });
+            let policy = json!({ "deadLetterTargetArn": format!("{PLACEHOLDER_ARN_PREFIX}{target}"), "maxReceiveCount": receives_max });
             for named in queues.iter_mut().filter(|named| named.name == queue) {
                 named
                     .attributes
@@ -233,7 +233,7 @@ impl Reader {
         self.without_counterpart(name, left);
         Ok(Queue {
             name: full_name,
-            place: Place::of(PLACE),
+            arn_scope: ArnScope::of(PLACEHOLDER_ARN_PREFIX),
             attributes,
             tags: tags.unwrap_or_default(),
         })

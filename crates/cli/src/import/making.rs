@@ -168,7 +168,9 @@ impl Importer<'_> {
             ));
         };
         let there = reading::queue(self.server, &url).await?;
-        let attributes = wanted.place.all_moved(&wanted.attributes, &there.place);
+        let attributes = wanted
+            .arn_scope
+            .all_moved(&wanted.attributes, &there.arn_scope);
         // A server does not know the attributes that it leaves out, except the KMS key, which most queues don't have.
         let mut found = differences(&attributes, &there.attributes, |name, _| {
             name != "KmsMasterKeyId"

@@ -4,7 +4,7 @@ use levada_client::xml::Element;
 use levada_client::{Client, Error, JsonService, QueryService};
 use serde_json::{Value, json};
 
-use super::definitions::{Definitions, Place, Queue, Stream, Subscription, Texts, Topic};
+use super::definitions::{ArnScope, Definitions, Queue, Stream, Subscription, Texts, Topic};
 use crate::connection::PAGES_MAX;
 use crate::document::list;
 
@@ -159,7 +159,7 @@ pub(super) async fn queue(server: &Client, url: &str) -> Result<Queue, Error> {
     };
     Ok(Queue {
         name: url.rsplit('/').next().unwrap_or_default().to_owned(),
-        place: Place::of(&arn),
+        arn_scope: ArnScope::of(&arn),
         attributes,
         tags,
     })
@@ -216,7 +216,7 @@ pub(super) async fn topic(server: &Client, arn: &str) -> Result<Topic, Error> {
     }
     Ok(Topic {
         name: arn.rsplit(':').next().unwrap_or_default().to_owned(),
-        place: Place::of(arn),
+        arn_scope: ArnScope::of(arn),
         attributes,
         tags,
         subscriptions,

@@ -90,7 +90,9 @@ impl Importer<'_> {
     }
 
     async fn topic(&self, wanted: &Topic, arn: &str, there: &Topic, is_new: bool) -> Done {
-        let attributes = wanted.place.all_moved(&wanted.attributes, &there.place);
+        let attributes = wanted
+            .arn_scope
+            .all_moved(&wanted.attributes, &there.arn_scope);
         let mut found = differences(&attributes, &there.attributes, is_default);
         found.extend(tags_differ(&wanted.tags, &there.tags));
         if (is_new || self.is_update) && !self.is_dry_run {
@@ -135,8 +137,8 @@ impl Importer<'_> {
         let Some((topic_arn, at)) = there else {
             return Ok((made, Vec::new()));
         };
-        let endpoint = topic.place.moved(&wanted.endpoint, &at.place);
-        let attributes = topic.place.all_moved(&wanted.attributes, &at.place);
+        let endpoint = topic.arn_scope.moved(&wanted.endpoint, &at.arn_scope);
+        let attributes = topic.arn_scope.all_moved(&wanted.attributes, &at.arn_scope);
         let is_it =
             |other: &&Subscription| other.protocol == wanted.protocol && other.endpoint == endpoint;
         let Some(existing) = at.subscriptions.iter().find(is_it) else {

@@ -81,9 +81,9 @@ impl Broker {
     }
 
     /// Records a metric sample for a resource that has a name but no ID.
-    pub fn count_at(&self, counted: Counted, place: &impl ToString, value: u64) {
+    pub fn count_at(&self, counted: Counted, name: &impl ToString, value: u64) {
         let counts = &self.state.counts;
-        counts.add(counted, CountedOf::Place(place.to_string()), [value]);
+        counts.add(counted, CountedOf::Name(name.to_string()), [value]);
     }
 
     /// Cluster time in milliseconds since the epoch.

@@ -85,7 +85,7 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
 fn is_added(router: &Router, partition: PartitionId) -> bool {
     router
         .catalog()
-        .read(|catalog| catalog.placed(partition).is_some())
+        .read(|catalog| catalog.placement_of(partition).is_some())
 }
 
 /// Returns whether this node is registered.

@@ -98,7 +98,7 @@ pub async fn keep_copies(cluster: Cluster) {
 async fn reconcile(cluster: &Cluster) -> bool {
     let router = &cluster.router;
     let placed: Vec<PartitionId> = router.catalog().read(|catalog| {
-        let rows = catalog.all_placed();
+        let rows = catalog.placements();
         rows.map(|row| PartitionId(row.partition)).collect()
     });
     let known = router.partition_count();
@@ -146,9 +146,12 @@ async fn open(router: &Router, route: &Arc<Route>) -> bool {
 /// this.
 async fn initialize(router: &Router, group: &Group) -> bool {
     let partition = group.id();
-    let row = router
-        .catalog()
-        .read(|catalog| catalog.placed(partition).filter(|row| !row.begun).cloned());
+    let row = router.catalog().read(|catalog| {
+        catalog
+            .placement_of(partition)
+            .filter(|row| !row.begun)
+            .cloned()
+    });
     let Some(row) = row else {
         return true;
     };

@@ -271,8 +271,11 @@ impl Operator {
             ));
         }
         self.expect_no_change(&self.settled_report().await)?;
-        self.change(version, replica_placement::place_more(router, count + 1))
-            .await?;
+        self.change(
+            version,
+            replica_placement::place_new_partitions(router, count + 1),
+        )
+        .await?;
         Ok(now)
     }
 

@@ -31,7 +31,7 @@ pub(crate) fn plan_of(cluster: &Cluster) -> Option<Plan> {
 fn leader_swap(router: &Router, watch: &mut Watch) -> Option<(RowVersions, Vec<PartitionRow>)> {
     let passive = router.passive();
     let (read, rows, may_lead) = router.catalog().read(|catalog| {
-        let rows = catalog.all_placed().filter(|row| row.begun);
+        let rows = catalog.placements().filter(|row| row.begun);
         let rows: BTreeMap<PartitionId, PartitionRow> = rows
             .map(|row| (PartitionId(row.partition), row.clone()))
             .collect();
@@ -60,13 +60,13 @@ fn leader_swap(router: &Router, watch: &mut Watch) -> Option<(RowVersions, Vec<P
 /// Checks once whether a node is overloaded, and if so swaps two leaders.
 pub(crate) async fn balance_load(router: &Router, watch: &mut Watch) {
     if let Some((read, rows)) = leader_swap(router, watch) {
-        place(router, read, rows).await;
+        write_placement(router, read, rows).await;
     }
 }
 
 /// The catalog change that grows a cluster to `count` partitions, including the catalog. The new partitions are placed
 /// on the members with the fewest replicas.
-pub(crate) fn place_more(router: &Router, count: u32) -> change_members::Kind {
+pub(crate) fn place_new_partitions(router: &Router, count: u32) -> change_members::Kind {
     let (mut now, mut candidates) = (Sets::new(), BTreeMap::new());
     let (mut usable, full) = (router.members().all(), router.full_members());
     usable.retain(|node, _| router.is_healthy(Some(*node)) && !full.contains(node));
@@ -108,7 +108,7 @@ pub(crate) fn place_more(router: &Router, count: u32) -> change_members::Kind {
         leader: leaders.get(&partition).map_or(0, |node| node.0),
         begun: false,
     };
-    read.place(new().map(row).collect())
+    read.placement_command(new().map(row).collect())
 }
 
 /// Writes the plan's next rows. Returns whether anything was written.
@@ -127,13 +127,13 @@ pub(crate) async fn step(router: &Router, plan: Plan, report: &ClusterReport) ->
         return false;
     }
     tracing::info!(rows = rows.len(), "updating replica placement");
-    place(router, plan.versions, rows).await
+    write_placement(router, plan.versions, rows).await
 }
 
-async fn place(router: &Router, versions: RowVersions, rows: Vec<PartitionRow>) -> bool {
+async fn write_placement(router: &Router, versions: RowVersions, rows: Vec<PartitionRow>) -> bool {
     let change = catalog::Kind::ChangeMembers(ChangeMembers {
         if_version: versions.members,
-        kind: Some(versions.place(rows)),
+        kind: Some(versions.placement_command(rows)),
     });
     // After a timeout, or a rejection because the members have changed, the next iteration plans again.
     match router.change(change).await {

@@ -297,7 +297,7 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
     let mut report = ClusterReport {
         partition_count: router.partition_count(),
         sets: router.catalog().read(|catalog| {
-            let rows = catalog.all_placed();
+            let rows = catalog.placements();
             let set = |row: &PartitionRow| row.nodes.iter().copied().map(NodeId).collect();
             rows.map(|row| (PartitionId(row.partition), set(row)))
                 .collect()

@@ -441,8 +441,8 @@ impl Topic {
         let ends = 1..=self.log.next_position();
         let is_there = |position: &u64| ends.contains(position);
         let are_there = self.replays.values().all(|of| {
-            let has_a_place = of.next != 0 || !of.is_done;
-            has_a_place && is_there(&of.next.max(1)) && is_there(&of.live_from)
+            let is_started_or_pending = of.next != 0 || !of.is_done;
+            is_started_or_pending && is_there(&of.next.max(1)) && is_there(&of.live_from)
         });
         (is_there(&self.archive_from) && are_there)
             .then_some(())

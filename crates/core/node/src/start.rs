@@ -355,7 +355,7 @@ async fn open_copies(
     let is_given = membership.joined && membership.members.len() > COPIES;
     let all = !is_known && is_initial_member && !is_given;
     let placed: BTreeSet<PartitionId> = router.catalog().read(|catalog| {
-        let rows = catalog.all_placed();
+        let rows = catalog.placements();
         rows.map(|row| PartitionId(row.partition)).collect()
     });
     let numbers = (0..membership.partitions).map(PartitionId).chain(placed);

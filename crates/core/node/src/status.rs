@@ -178,7 +178,9 @@ fn partition_status(router: &Router, route: &Route) -> PartitionStatus {
         preferred: router.preferred_leader(partition),
         spread: router.leader_in_turn(partition),
         set: router.set_of(partition),
-        placed: router.catalog().read(|c| c.placed(partition).is_some()),
+        placed: router
+            .catalog()
+            .read(|c| c.placement_of(partition).is_some()),
         lag: lag.collect(),
         copy: status.map(|status| CopyStatus {
             term: status.term,

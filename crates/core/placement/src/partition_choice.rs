@@ -45,8 +45,8 @@ pub fn choose_partitions(
     while chosen.len() < partition_count {
         let count = partitions.len();
         let Some(best) = (0..left.len()).min_by_key(|n| {
-            let (place, partition) = left[*n];
-            let distance = (place + count - hash % count) % count;
+            let (index, partition) = left[*n];
+            let distance = (index + count - hash % count) % count;
             (
                 leaders.contains(&partition.leader),
                 partition.load(),

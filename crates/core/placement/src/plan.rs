@@ -39,7 +39,7 @@ impl RowVersions {
     }
 
     /// The catalog command that writes `rows`, if the placement still has this version.
-    pub fn place(self, rows: Vec<PartitionRow>) -> change_members::Kind {
+    pub fn placement_command(self, rows: Vec<PartitionRow>) -> change_members::Kind {
         change_members::Kind::Place(PlacePartitions {
             rows,
             if_version: Some(self.placement),
@@ -95,7 +95,7 @@ impl Plan {
         let addresses: BTreeSet<&str> =
             catalog.members().map(|m| m.peer_address.as_str()).collect();
         let members = catalog.members().count();
-        let has_rows = catalog.all_placed().next().is_some();
+        let has_rows = catalog.placements().next().is_some();
         // While a node is being replaced, the old and the new member have the same address.
         if addresses.len() < members || (members <= COPIES && !has_rows) {
             return None;
@@ -109,10 +109,10 @@ impl Plan {
         let needs_row = |partition: &PartitionId| {
             *partition != PartitionId::CATALOG
                 || members > CATALOG_VOTERS_MAX
-                || catalog.placed(*partition).is_some()
+                || catalog.placement_of(*partition).is_some()
         };
         let rows = partitions.iter().filter(|p| needs_row(p));
-        let rows = rows.map(|p| (*p, catalog.placed(*p).cloned()));
+        let rows = rows.map(|p| (*p, catalog.placement_of(*p).cloned()));
         Some(Self {
             versions: RowVersions::of(catalog),
             members: catalog.members().map(|m| NodeId(m.node)).collect(),

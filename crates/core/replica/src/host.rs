@@ -42,7 +42,7 @@ pub enum Blocking {
     /// On the runtime's blocking threads.
     OnThreads,
     /// On the calling thread. The simulator runs everything on one thread, so that the order is deterministic.
-    InPlace,
+    Inline,
 }
 
 impl Blocking {
@@ -61,7 +61,7 @@ impl Blocking {
     pub fn start<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> Started<T> {
         match self {
             Self::OnThreads => Started::OnThread(tokio::task::spawn_blocking(work)),
-            Self::InPlace => Started::Done(work()),
+            Self::Inline => Started::Done(work()),
         }
     }
 }

@@ -23,7 +23,7 @@ impl Router {
             return Some(true);
         }
         self.catalog().read(|catalog| {
-            if let Some(row) = catalog.placed(partition) {
+            if let Some(row) = catalog.placement_of(partition) {
                 return Some(row.nodes.contains(&self.node().0));
             }
             (1..=COPIES)
@@ -92,7 +92,7 @@ impl Router {
     }
 
     fn leader_by(&self, wish: Option<NodeId>, partition: PartitionId) -> Option<NodeId> {
-        if let Some(row) = self.catalog().read(|c| c.placed(partition).cloned()) {
+        if let Some(row) = self.catalog().read(|c| c.placement_of(partition).cloned()) {
             let nodes: Vec<NodeId> = row.nodes.into_iter().map(NodeId).collect();
             let first = NodeId(row.leader);
             return leader_of_set(&nodes, first, &self.passive(), wish, partition);
@@ -137,7 +137,7 @@ impl Router {
         self.catalog().read(|catalog| {
             let is_open = |partition: &PartitionId| {
                 *partition != PartitionId::CATALOG
-                    && catalog.placed(*partition).is_none_or(|row| row.begun)
+                    && catalog.placement_of(*partition).is_none_or(|row| row.begun)
             };
             let partitions = routes.iter().map(|route| route.partition());
             partitions.filter(is_open).collect()

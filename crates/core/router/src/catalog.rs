@@ -68,7 +68,7 @@ impl CatalogCopy {
     /// The members that should have a replica of a partition, if the catalog has a placement row for it.
     pub fn nodes_of(&self, partition: PartitionId) -> Option<Vec<NodeId>> {
         self.read(|c| {
-            let row = c.placed(partition)?;
+            let row = c.placement_of(partition)?;
             Some(row.nodes.iter().copied().map(NodeId).collect())
         })
     }

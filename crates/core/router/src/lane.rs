@@ -451,8 +451,8 @@ mod tests {
     /// A sequencer with `proposals` in flight, of which the first `bulk` are bulk proposals.
     fn numbers(proposals: usize, bulk: usize) -> Numbers {
         let mut numbers = Numbers::new(1);
-        for place in 0..proposals {
-            numbers.take(Flight::of(&[job(if place < bulk {
+        for index in 0..proposals {
+            numbers.take(Flight::of(&[job(if index < bulk {
                 BULK_BYTES
             } else {
                 1

@@ -68,7 +68,7 @@ pub(crate) fn copy(
 }
 
 /// Replaces the originals with their encrypted copies, if there are any. Can be called again after an interruption.
-pub(crate) fn put_in_place(dir: &Path, stores: &[PathBuf; 3]) -> io::Result<()> {
+pub(crate) fn install_copies(dir: &Path, stores: &[PathBuf; 3]) -> io::Result<()> {
     let work = dir.join(WORK_DIR);
     if !work.try_exists()? {
         return Ok(());

@@ -224,7 +224,7 @@ impl DataDir {
         if node != self.node {
             write_node(&self.path.join(NODE_FILE), &node)?;
         }
-        encrypt::put_in_place(&self.path, &stores).map_err(io)?;
+        encrypt::install_copies(&self.path, &stores).map_err(io)?;
         self.node = node;
         self.seal = Some(Arc::new(Seal::new(&key)));
         Ok(())

@@ -163,7 +163,7 @@ pub struct LocalKey {
 }
 
 /// The associated data for wrapping a data key.
-const PLACE: &[u8] = b"levada data key";
+const WRAP_AAD: &[u8] = b"levada data key";
 /// Length of a key in hexadecimal digits.
 const HEX_CHARS: usize = 2 * KEY_BYTES;
 /// Length of a key's name in hexadecimal digits.
@@ -201,11 +201,14 @@ impl MasterKey for LocalKey {
     }
 
     fn wrap(&self, key: &DataKey) -> Result<Vec<u8>, String> {
-        Ok(self.seal.seal(PLACE, &key[..]).into())
+        Ok(self.seal.seal(WRAP_AAD, &key[..]).into())
     }
 
     fn unwrap(&self, wrapped: &[u8]) -> Result<DataKey, String> {
-        let key = self.seal.open(PLACE, wrapped).map_err(|e| e.to_string())?;
+        let key = self
+            .seal
+            .open(WRAP_AAD, wrapped)
+            .map_err(|e| e.to_string())?;
         let key = key[..]
             .try_into()
             .map_err(|_| "the decrypted data key has an invalid length".to_owned())?;

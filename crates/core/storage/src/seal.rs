@@ -49,15 +49,15 @@ impl Seal {
     }
 
     /// Encrypts a record with a random nonce, and authenticates it together with the associated data `aad`.
-    pub fn seal(&self, place: &[u8], record: &[u8]) -> Bytes {
-        self.seal_with_nonce(rand::random(), place, record)
+    pub fn seal(&self, aad: &[u8], record: &[u8]) -> Bytes {
+        self.seal_with_nonce(rand::random(), aad, record)
     }
 
     /// Like [`Self::encrypt`], but with a given nonce, so that the result is deterministic.
     pub(crate) fn seal_with_nonce(
         &self,
         nonce: [u8; NONCE_BYTES],
-        place: &[u8],
+        aad: &[u8],
         record: &[u8],
     ) -> Bytes {
         let mut sealed = Vec::with_capacity(record.len() + Self::OVERHEAD_BYTES);
@@ -65,7 +65,7 @@ impl Seal {
         sealed.extend_from_slice(record);
         let tag = self.0.encrypt_inout_detached(
             &Nonce::from(nonce),
-            place,
+            aad,
             (&mut sealed[NONCE_BYTES..]).into(),
         );
         sealed.extend_from_slice(&tag.expect("a record is smaller than the cipher's 64 GiB limit"));
@@ -76,16 +76,16 @@ impl Seal {
     ///
     /// # Errors
     /// The ciphertext fails authentication.
-    pub fn open(&self, place: &[u8], sealed: &[u8]) -> Result<Bytes, SealError> {
+    pub fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Bytes, SealError> {
         let (nonce, sealed) = sealed.split_first_chunk().ok_or(SealError)?;
-        self.decrypt(*nonce, place, sealed)
+        self.decrypt(*nonce, aad, sealed)
     }
 
     /// Encrypts a row of a partition deterministically, so that a save can detect which rows have changed.
     pub(crate) fn seal_row(&self, partition: u32, (key, value): (&[u8], &[u8])) -> (Bytes, Bytes) {
-        let place = partition.to_le_bytes();
-        let sealed_key = self.encrypt(SAME, &place, key);
-        let value = self.encrypt(SAME, &[&place, key].concat(), value);
+        let aad = partition.to_le_bytes();
+        let sealed_key = self.encrypt(SAME, &aad, key);
+        let value = self.encrypt(SAME, &[&aad, key].concat(), value);
         (sealed_key.into(), value.into())
     }
 
@@ -95,17 +95,14 @@ impl Seal {
         partition: u32,
         (key, value): (&[u8], &[u8]),
     ) -> Result<(Bytes, Bytes), SealError> {
-        let place = partition.to_le_bytes();
-        let key = self.decrypt(SAME, &place, key)?;
-        let value = self.decrypt(SAME, &[&place, &key[..]].concat(), value)?;
+        let aad = partition.to_le_bytes();
+        let key = self.decrypt(SAME, &aad, key)?;
+        let value = self.decrypt(SAME, &[&aad, &key[..]].concat(), value)?;
         Ok((key, value))
     }
 
-    fn encrypt(&self, nonce: [u8; NONCE_BYTES], place: &[u8], record: &[u8]) -> Vec<u8> {
-        let payload = Payload {
-            msg: record,
-            aad: place,
-        };
+    fn encrypt(&self, nonce: [u8; NONCE_BYTES], aad: &[u8], record: &[u8]) -> Vec<u8> {
+        let payload = Payload { msg: record, aad };
         let sealed = self.0.encrypt(&Nonce::from(nonce), payload);
         sealed.expect("a record is smaller than the cipher's 64 GiB limit")
     }
@@ -113,13 +110,10 @@ impl Seal {
     fn decrypt(
         &self,
         nonce: [u8; NONCE_BYTES],
-        place: &[u8],
+        aad: &[u8],
         sealed: &[u8],
     ) -> Result<Bytes, SealError> {
-        let payload = Payload {
-            msg: sealed,
-            aad: place,
-        };
+        let payload = Payload { msg: sealed, aad };
         let record = self.0.decrypt(&Nonce::from(nonce), payload);
         record.map(Bytes::from).map_err(|_| SealError)
     }

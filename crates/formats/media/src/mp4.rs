@@ -77,9 +77,9 @@ mod tests {
         ) {
             let (mut header, mut cluster) = (header(), cluster());
             let changed = if in_header { &mut header } else { &mut cluster };
-            for (place, byte) in changes {
-                let place = place.index(changed.len());
-                changed[place] = byte;
+            for (index, byte) in changes {
+                let index = index.index(changed.len());
+                changed[index] = byte;
             }
             let given = header.len() + cluster.len();
             if let Ok(made) = play(&header, &cluster.into(), at_ms) {

@@ -13,7 +13,7 @@ pub mod limits;
 pub mod memory;
 pub mod names;
 pub mod number;
-mod place;
+mod scoped_name;
 mod span;
 pub mod text_file;
 pub mod time;

@@ -75,12 +75,12 @@ fn aws_test_suite_signatures_verify() {
         if context["normalize"] == false {
             continue;
         }
-        for place in ["header", "query"] {
-            let file = case.join(format!("{place}-signed-request.txt"));
+        for location in ["header", "query"] {
+            let file = case.join(format!("{location}-signed-request.txt"));
             let name = case.file_name().unwrap().to_string_lossy();
             match check(&fs::read_to_string(file).unwrap(), &context) {
                 Ok(()) => taken += 1,
-                Err(why) => refused.push(format!("{name}, {place}: {why}")),
+                Err(why) => refused.push(format!("{name}, {location}: {why}")),
             }
         }
     }

@@ -55,7 +55,7 @@ pub struct KeyUse<'a> {
     /// The service name as in ARNs, such as `sqs`.
     pub service: &'a str,
     /// The account and region of the resource that uses the key.
-    pub place: (AccountId, &'a Region),
+    pub owner: (AccountId, &'a Region),
     /// The service's encryption context: a name, and the ARN of the resource that uses the key.
     pub context: (&'a str, &'a str),
     /// The KMS operations that the caller must be allowed.

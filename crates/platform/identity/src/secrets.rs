@@ -10,7 +10,7 @@ use crate::rows::Row;
 use crate::transaction::Transaction;
 
 /// The name of the secret's catalog row.
-const PLACE: &str = "sessions";
+const ROW_NAME: &str = "sessions";
 /// How long handles and tokens that were issued without the secret are still accepted: the longest time that a message
 /// can be in flight.
 const TAKEN_WITHOUT_MS: u64 = 12 * 3_600_000;
@@ -45,19 +45,19 @@ pub struct Marks {
 impl Transaction<'_> {
     /// The cluster's secret, which is created if it does not exist.
     pub(crate) fn secret(&mut self) -> ClusterSecret {
-        self.find(PLACE).unwrap_or_else(|| {
+        self.find(ROW_NAME).unwrap_or_else(|| {
             let new = ClusterSecret {
                 key: BASE64_STANDARD.encode(rand::random::<[u8; 32]>()),
                 made_ms: self.now_ms,
             };
-            self.put(PLACE, &new);
+            self.put(ROW_NAME, &new);
             new
         })
     }
 
     /// The cluster's secret, if it has one.
     pub(crate) fn known_secret(&self) -> Option<ClusterSecret> {
-        self.find(PLACE)
+        self.find(ROW_NAME)
     }
 }
 

@@ -150,9 +150,9 @@ impl<'a> Transaction<'a> {
             None => {
                 let found = self.values.get(T::KIND, &name);
                 let version = found.as_ref().map_or(0, |(_, version)| *version);
-                let place = (T::KIND, name.clone());
+                let row_key = (T::KIND, name.clone());
                 // A write can be derived from any read, so the first one determines its condition.
-                self.seen.borrow_mut().entry(place).or_insert(version);
+                self.seen.borrow_mut().entry(row_key).or_insert(version);
                 found.map(|(value, _)| value)
             }
         };

@@ -16,7 +16,7 @@ use crate::limits::{
     CONNECTION_ANSWERS_BYTES_MAX, CONNECTION_BODIES_BYTES_MAX, FIRST_BYTE_SECS_MAX,
     HEAD_READ_SECS_MAX, IDLE_SECS_MAX, WRITE_STALL_SECS_MAX, connections_per_address,
 };
-use crate::places::payer;
+use crate::slots::payer;
 use levada_host::quotas::ConnectionPermit;
 use levada_host::web::memory::{Memory, Room, memory};
 

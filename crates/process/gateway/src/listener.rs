@@ -30,7 +30,7 @@ use crate::limits::{
     HEAD_BYTES_MAX, HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX, REFUSALS_LOG_PERIOD,
     SWEEP_PERIOD, connections_max,
 };
-use crate::places::{Place, Places};
+use crate::slots::{Slot, SlotPool};
 use crate::streams::Streams;
 use crate::tls::Tls;
 use crate::watched_io::WatchedIo;
@@ -52,9 +52,9 @@ struct Port {
     gateway: Arc<Gateway>,
     connections: Connections,
     draining: AtomicBool,
-    handshakes: Arc<Places>,
+    handshakes: Arc<SlotPool>,
     /// The slots for health-check connections beyond the limits.
-    for_health: Arc<Places>,
+    for_health: Arc<SlotPool>,
     http: auto::Builder<Streams>,
 }
 
@@ -217,8 +217,8 @@ impl Port {
             gateway,
             connections: Connections::new(),
             draining: AtomicBool::new(false),
-            handshakes: Places::new(HANDSHAKES_MAX),
-            for_health: Places::new(HEALTH_CONNECTIONS_MAX.min(Budget::current().health_checks)),
+            handshakes: SlotPool::new(HANDSHAKES_MAX),
+            for_health: SlotPool::new(HEALTH_CONNECTIONS_MAX.min(Budget::current().health_checks)),
             http: http_builder(),
         })
     }
@@ -269,17 +269,17 @@ impl Port {
         };
         let task = match for_health {
             None => tokio::spawn(served),
-            Some(place) => tokio::spawn(briefly(place, served)),
+            Some(slot) => tokio::spawn(briefly(slot, served)),
         };
         self.connections.set_task(key, task.abort_handle());
     }
 }
 
 /// Serves a connection beyond the limits until it times out or another connection takes its slot.
-async fn briefly(mut place: Place, served: impl Future<Output = ()>) {
+async fn briefly(mut slot: Slot, served: impl Future<Output = ()>) {
     tokio::select! {
         () = served => {}
-        _ = &mut place.displaced => {}
+        _ = &mut slot.displaced => {}
         () = tokio::time::sleep(HEALTH_CONNECTION_MAX) => {}
     }
 }
@@ -295,7 +295,7 @@ impl Leave {
     async fn shake_hands(
         &self,
         tls: &Tls,
-        mut under_way: Place,
+        mut under_way: Slot,
         stream: TcpStream,
         peer: SocketAddr,
     ) -> Option<TlsStream<TcpStream>> {

@@ -72,8 +72,11 @@ impl Documents for Asked<'_> {
 
     fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> Answering<'a> {
         Box::pin(async move {
-            let place = (scope.account, scope.region.clone());
-            self.0.call(target, place, &request).await.map_err(refusal)
+            let location = (scope.account, scope.region.clone());
+            self.0
+                .call(target, location, &request)
+                .await
+                .map_err(refusal)
         })
     }
 }

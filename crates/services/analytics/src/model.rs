@@ -16,7 +16,7 @@ use crate::shapes::{
     FlinkApplicationConfigurationDescription, RuntimeEnvironment, SnapshotMode, SnapshotStatus,
 };
 
-levada_types::place!(
+levada_types::scoped_name!(
     /// The catalog key of an application.
     ApplicationKey
 );

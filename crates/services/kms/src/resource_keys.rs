@@ -12,7 +12,7 @@ pub(crate) fn check(host: &Host, caller: &Caller, key_use: &KeyUse<'_>) -> Resul
     if resource_name(key_use.key).starts_with("alias/aws/") {
         return Ok(());
     }
-    let (owner, region) = (key_use.place.0, key_use.place.1.as_str());
+    let (owner, region) = (key_use.owner.0, key_use.owner.1.as_str());
     let (context_name, resource) = key_use.context;
     let service = format!("{}.{region}.amazonaws.com", key_use.service);
     let call = Call {

@@ -63,8 +63,8 @@ pub(crate) async fn narrowed(
     let subscriptions = &audience.subscriptions;
     Ok(matching.await?.map(|numbers| {
         let found = numbers.into_iter().filter_map(|number| {
-            let place = subscriptions.binary_search_by_key(&number, |one| one.row.number);
-            subscriptions.get(place.ok()?).cloned()
+            let index = subscriptions.binary_search_by_key(&number, |one| one.row.number);
+            subscriptions.get(index.ok()?).cloned()
         });
         Arc::new(audience.with_only(found.collect()))
     }))
@@ -199,8 +199,8 @@ impl Policies {
     }
 
     fn gets_text(&self, number: u64, text: &str, texts: &Messages<'_>) -> bool {
-        let place = self.rows.binary_search_by_key(&number, |row| row.number);
-        let row = place.ok().and_then(|place| self.rows.get(place));
+        let index = self.rows.binary_search_by_key(&number, |row| row.number);
+        let row = index.ok().and_then(|index| self.rows.get(index));
         row.is_some_and(|row| texts.for_key(&row.protocol) == text)
     }
 }

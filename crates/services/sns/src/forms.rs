@@ -38,14 +38,14 @@ impl<'m> Forms<'m> {
             all: Vec::new(),
         };
         if archives {
-            let at = forms.place(TextFor::Protocol(SubscriptionProtocol::Sqs));
+            let at = forms.index_of(TextFor::Protocol(SubscriptionProtocol::Sqs));
             forms.need(at, true);
         }
         forms
     }
 
     /// Returns the index of a variant in `all`, adding it if necessary.
-    pub(crate) fn place(&mut self, text_for: TextFor<'_>) -> u32 {
+    pub(crate) fn index_of(&mut self, text_for: TextFor<'_>) -> u32 {
         let (text, is_platform_payload) = match text_for {
             TextFor::Protocol(protocol) => (self.messages.for_protocol(protocol), false),
             TextFor::Platform(platform) => self.messages.for_platform(platform),
@@ -85,14 +85,14 @@ mod tests {
         let texts = texts.map(|(key, text)| (key.to_owned(), text.to_owned()));
         let messages = Messages::ByProtocol(texts.into());
         let mut forms = Forms::new(&messages, false);
-        let http = forms.place(TextFor::Protocol(SubscriptionProtocol::Http));
+        let http = forms.index_of(TextFor::Protocol(SubscriptionProtocol::Http));
         assert_eq!(
             http,
-            forms.place(TextFor::Protocol(SubscriptionProtocol::Lambda))
+            forms.index_of(TextFor::Protocol(SubscriptionProtocol::Lambda))
         );
-        assert_eq!(http, forms.place(TextFor::Platform("ADM")));
-        let email = forms.place(TextFor::Protocol(SubscriptionProtocol::Email));
-        let phone = forms.place(TextFor::Platform("GCM"));
+        assert_eq!(http, forms.index_of(TextFor::Platform("ADM")));
+        let email = forms.index_of(TextFor::Protocol(SubscriptionProtocol::Email));
+        let phone = forms.index_of(TextFor::Platform("GCM"));
         assert_eq!((http, email, phone, forms.all.len()), (0, 1, 2, 3));
         assert!(forms.all[2].is_platform_payload && !forms.all[1].is_platform_payload);
         forms.need(email, true);
@@ -105,6 +105,6 @@ mod tests {
         let messages = Messages::Same("m");
         let mut forms = Forms::new(&messages, true);
         assert!(forms.all[0].has_notification);
-        assert_eq!(forms.place(TextFor::Platform("GCM")), 0);
+        assert_eq!(forms.index_of(TextFor::Platform("GCM")), 0);
     }
 }

@@ -206,7 +206,7 @@ async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut F
         let Some(queue) = queue else {
             continue;
         };
-        let variant = forms.place(recipient.text_for());
+        let variant = forms.index_of(recipient.text_for());
         forms.need(variant, is_pushed || !recipient.is_raw());
         found.destinations.push(Destination {
             subscription: subscription.row.number,

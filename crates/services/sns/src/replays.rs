@@ -124,8 +124,8 @@ impl Replaying {
             return Ok(Step::Over);
         };
         let subscriptions = &audience.subscriptions;
-        let place = subscriptions.binary_search_by_key(&self.subscription, |one| one.row.number);
-        let Some(subscription) = place.ok().and_then(|place| subscriptions.get(place)) else {
+        let index = subscriptions.binary_search_by_key(&self.subscription, |one| one.row.number);
+        let Some(subscription) = index.ok().and_then(|index| subscriptions.get(index)) else {
             return Ok(Step::Over);
         };
         let is_mine = self.broker.leads_archive(&audience.topic);

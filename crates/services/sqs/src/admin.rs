@@ -224,11 +224,11 @@ fn counts(holds: Option<PartitionStats>) -> model::Counts {
 
 /// Parses a peek cursor, which has a position for each partition.
 fn cursor(text: &str) -> Option<BTreeMap<PartitionId, u64>> {
-    let place = |place: &str| {
-        let (partition, from) = place.split_once(':')?;
+    let entry = |entry: &str| {
+        let (partition, from) = entry.split_once(':')?;
         Some((PartitionId(partition.parse().ok()?), from.parse().ok()?))
     };
-    text.split(',').map(place).collect()
+    text.split(',').map(entry).collect()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::shapes::DefaultStorageTier;
 
-levada_types::place!(
+levada_types::scoped_name!(
     /// The catalog key of a video stream.
     StreamKey
 );

@@ -110,12 +110,12 @@ impl Api {
 
 /// Accepts connections until closed. Each is served until it ends or this task is dropped.
 async fn accept(listener: TcpListener, asked: mpsc::Sender<Asked>, close: Arc<Notify>) {
-    let places = Arc::new(Semaphore::new(CHILD_CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CHILD_CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
         // The semaphore is never closed.
-        let place = Arc::clone(&places).acquire_owned().await;
+        let permit = Arc::clone(&permits).acquire_owned().await;
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             () = close.notified() => break,
@@ -127,7 +127,7 @@ async fn accept(listener: TcpListener, asked: mpsc::Sender<Asked>, close: Arc<No
         let asked = asked.clone();
         connections.spawn(async move {
             serve(stream, asked).await;
-            drop(place);
+            drop(permit);
         });
     }
     drop((listener, asked));

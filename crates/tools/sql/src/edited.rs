@@ -61,11 +61,11 @@ impl<'a> Edited<'a> {
         while !self.original.is_char_boundary(at) {
             at -= 1;
         }
-        Self::place(self.original, at)
+        Self::line_and_column(self.original, at)
     }
 
     /// Line and column, from 1, of a byte in a text.
-    pub(crate) fn place(text: &str, at: usize) -> (u32, u32) {
+    pub(crate) fn line_and_column(text: &str, at: usize) -> (u32, u32) {
         let before = text.get(..at).unwrap_or(text);
         let line = before.matches('\n').count();
         let column = before
@@ -99,16 +99,16 @@ mod tests {
             edited.text(),
             "CREATE VIEW v AS SELECT é, x FROM `t-u` WHERE y"
         );
-        let place = |word: &str| {
+        let position = |word: &str| {
             let at = edited.text()[..edited.text().find(word).unwrap()]
                 .chars()
                 .count();
             edited.original((1, at as u32 + 1))
         };
-        assert_eq!(place("SELECT"), (2, 2));
-        assert_eq!(place("x FROM"), (2, 12));
-        assert_eq!(place("`t-u`"), (2, 19));
-        assert_eq!(place("y"), (2, 29));
+        assert_eq!(position("SELECT"), (2, 2));
+        assert_eq!(position("x FROM"), (2, 12));
+        assert_eq!(position("`t-u`"), (2, 19));
+        assert_eq!(position("y"), (2, 29));
         for odd in [(0, 0), (1, 999), (99, 1)] {
             edited.original(odd);
         }

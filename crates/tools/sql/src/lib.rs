@@ -40,7 +40,7 @@ mod watermark;
 
 pub use self::declare::{Access, From};
 pub use self::error::SqlError;
-pub use self::local::{LocalError, POM, Place};
+pub use self::local::{FlinkInstallation, LocalError, POM};
 pub use self::query::{Engine, Query};
 pub use self::run::{declare, run, stop};
 pub use self::show::Form;

@@ -45,7 +45,7 @@ const OPENED: [&str; 11] = [
 
 /// Where Flink is, and how it is started.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct FlinkInstallation {
     /// The directory with Flink's JARs, or with a `lib` and an `opt` as Flink is packed.
     pub flink: PathBuf,
     /// The program `java`.
@@ -139,7 +139,7 @@ pub(crate) struct Starting {
     since: Instant,
 }
 
-impl Place {
+impl FlinkInstallation {
     /// The JARs, in an order that is always the same.
     fn jars(&self) -> Result<Vec<PathBuf>, LocalError> {
         let mut jars = Vec::new();
@@ -392,8 +392,8 @@ pub(crate) fn free_port() -> io::Result<u16> {
 mod tests {
     use super::*;
 
-    fn place(directory: &Path) -> Place {
-        Place {
+    fn flink_installation(directory: &Path) -> FlinkInstallation {
+        FlinkInstallation {
             flink: directory.to_owned(),
             java: "/nowhere/java".into(),
             launcher: Vec::new(),
@@ -404,8 +404,14 @@ mod tests {
     #[test]
     fn missing_jar_error_explains_installation() {
         let directory = tempfile::tempdir().unwrap();
-        let place = place(directory.path());
-        let said = || place.start(true, &[], &[]).err().unwrap().to_string();
+        let installation = flink_installation(directory.path());
+        let said = || {
+            installation
+                .start(true, &[], &[])
+                .err()
+                .unwrap()
+                .to_string()
+        };
         assert!(
             said().contains("flink-sql-gateway was not found in"),
             "{}",
@@ -441,7 +447,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let jar = directory.path().join("a.jar");
         fs::write(&jar, "a").unwrap();
-        let archive = || place(directory.path()).archive(std::slice::from_ref(&jar));
+        let archive = || flink_installation(directory.path()).archive(std::slice::from_ref(&jar));
         let before = archive();
         assert_eq!(before, archive());
         fs::write(&jar, "ab").unwrap();

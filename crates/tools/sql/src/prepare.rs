@@ -101,7 +101,7 @@ impl<'a> Run<'a> {
         let near = near.map_or_else(String::new, |near| format!(" (did you mean {near}?)"));
         let problem = Problem {
             message: String::new(),
-            position: Some(Edited::place(statement.text, named.at)),
+            position: Some(Edited::line_and_column(statement.text, named.at)),
         };
         SqlError::Wrong(Wrong {
             file: self.query.file.clone(),
@@ -303,7 +303,11 @@ impl<'a> Run<'a> {
     }
 
     /// Sets the port of the next job's mini cluster, and the savepoint from which the job resumes.
-    pub(crate) async fn place(&self, session: &Session, number: usize) -> Result<u16, SqlError> {
+    pub(crate) async fn configure_job(
+        &self,
+        session: &Session,
+        number: usize,
+    ) -> Result<u16, SqlError> {
         let port = free_port()?;
         set(session, "rest.bind-port", &port.to_string()).await?;
         match remembered(self.query.state.as_deref(), number) {

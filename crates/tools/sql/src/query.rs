@@ -6,14 +6,14 @@ use levada_client::Client;
 use levada_flink::Address;
 
 use crate::declare::{Access, From};
-use crate::local::Place;
+use crate::local::FlinkInstallation;
 use crate::show::Form;
 
 /// Where queries run.
 #[derive(Clone, Debug)]
 pub enum Engine {
     /// In a local Flink that the command starts.
-    Here(Place),
+    Here(FlinkInstallation),
     /// On a cluster, by its SQL gateway.
     Cluster(Address),
 }

@@ -175,14 +175,14 @@ async fn execute(
             run.look(&found).await?;
             SqlGateway::new(address.clone())?
         }
-        Engine::Here(place) => {
-            let mut place = place.clone();
+        Engine::Here(installation) => {
+            let mut installation = installation.clone();
             if query.store.is_none() {
-                place
+                installation
                     .settings
                     .extend(built_in_bucket_settings(broker, &query.text).await);
             }
-            let starting = place.start(
+            let starting = installation.start(
                 is_query(last.text),
                 &query.access.variables(),
                 &query.access.trust_store,
@@ -247,7 +247,7 @@ async fn execute(
         if writes {
             run.modes(&session, false).await?;
             if started.local.is_some() {
-                port = Some(run.place(&session, started.jobs.len() + 1).await?);
+                port = Some(run.configure_job(&session, started.jobs.len() + 1).await?);
             }
         }
         let operation = session.submit(sent.text()).await.map_err(located)?;

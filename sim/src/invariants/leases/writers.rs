@@ -35,8 +35,8 @@ impl Invariant for Writers {
             ));
         }
         for lease in shown(event).into_iter().filter_map(|(_, lease)| lease) {
-            let place = (lease.number, lease.counter);
-            let owner = *self.owners.entry(place).or_insert(lease.owner);
+            let key = (lease.number, lease.counter);
+            let owner = *self.owners.entry(key).or_insert(lease.owner);
             if owner != lease.owner {
                 return Err(format!("{lease:?} is shown, and was of owner {owner}"));
             }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Place, Sweeps};
+use super::{ShardPosition, Sweeps};
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::stream_event::{Sent, StreamEvent};
@@ -11,41 +11,41 @@ use crate::stream_event::{Sent, StreamEvent};
 #[derive(Default)]
 pub(super) struct AcknowledgedRecords {
     put: BTreeMap<u64, Sent>,
-    acknowledged: BTreeMap<Place, u64>,
-    read: BTreeMap<Place, u64>,
+    acknowledged: BTreeMap<ShardPosition, u64>,
+    read: BTreeMap<ShardPosition, u64>,
     sweeps: Sweeps,
 }
 
 impl AcknowledgedRecords {
-    fn is_at(&self, place: Place) -> Verdict {
-        match (self.acknowledged.get(&place), self.read.get(&place)) {
+    fn is_at(&self, location: ShardPosition) -> Verdict {
+        match (self.acknowledged.get(&location), self.read.get(&location)) {
             (Some(told), Some(found)) if told != found => Err(format!(
-                "record {told} was acknowledged at (shard, position) {place:?}, where record {found} is"
+                "record {told} was acknowledged at (shard, position) {location:?}, where record {found} is"
             )),
             _ => Ok(()),
         }
     }
 
-    fn acknowledged(&mut self, number: u64, place: Place) -> Verdict {
-        if let Some(before) = self.acknowledged.insert(place, number)
+    fn acknowledged(&mut self, number: u64, location: ShardPosition) -> Verdict {
+        if let Some(before) = self.acknowledged.insert(location, number)
             && before != number
         {
             return Err(format!(
-                "records {before} and {number} were both acknowledged at (shard, position) {place:?}"
+                "records {before} and {number} were both acknowledged at (shard, position) {location:?}"
             ));
         }
-        self.is_at(place)
+        self.is_at(location)
     }
 
-    fn read(&mut self, sent: Sent, place: Place) -> Verdict {
+    fn read(&mut self, sent: Sent, location: ShardPosition) -> Verdict {
         let put = self.put.get(&sent.number);
         if put != Some(&sent) {
             return Err(format!(
-                "{sent:?} was read at (shard, position) {place:?}, and {put:?} was put"
+                "{sent:?} was read at (shard, position) {location:?}, and {put:?} was put"
             ));
         }
-        self.read.insert(place, sent.number);
-        self.is_at(place)
+        self.read.insert(location, sent.number);
+        self.is_at(location)
     }
 }
 

@@ -31,13 +31,13 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
 }
 
 /// A shard's number and a position in it.
-type Place = (u32, u64);
+type ShardPosition = (u32, u64);
 
 /// The positions that the sweeper has read on each machine.
 #[derive(Default)]
 struct Sweeps {
-    reading: BTreeMap<MachineId, BTreeSet<Place>>,
-    whole: BTreeMap<MachineId, BTreeSet<Place>>,
+    reading: BTreeMap<MachineId, BTreeSet<ShardPosition>>,
+    whole: BTreeMap<MachineId, BTreeSet<ShardPosition>>,
 }
 
 impl Sweeps {
@@ -50,8 +50,8 @@ impl Sweeps {
                 records,
                 ..
             } => {
-                let places = records.iter().map(|record| (*shard, record.position));
-                self.reading.entry(*machine).or_default().extend(places);
+                let locations = records.iter().map(|record| (*shard, record.position));
+                self.reading.entry(*machine).or_default().extend(locations);
             }
             StreamEvent::Swept { machine } => {
                 let read = self.reading.remove(machine).unwrap_or_default();
@@ -62,7 +62,10 @@ impl Sweeps {
     }
 
     /// Checks that each of these positions was read on every machine of the cluster.
-    fn must_have<'a>(&self, places: impl Iterator<Item = &'a Place> + Clone) -> Result<(), String> {
+    fn must_have<'a>(
+        &self,
+        locations: impl Iterator<Item = &'a ShardPosition> + Clone,
+    ) -> Result<(), String> {
         if self.whole.len() < FIRST_MEMBERS {
             let machines: Vec<_> = self.whole.keys().collect();
             return Err(format!(
@@ -70,7 +73,7 @@ impl Sweeps {
             ));
         }
         for (machine, read) in &self.whole {
-            let lost: Vec<_> = places.clone().filter(|at| !read.contains(at)).collect();
+            let lost: Vec<_> = locations.clone().filter(|at| !read.contains(at)).collect();
             if !lost.is_empty() {
                 return Err(format!(
                     "{} are not there at machine {machine}; by shard and position: {:?}",

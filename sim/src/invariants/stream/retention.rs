@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::{Place, Sweeps};
+use super::{ShardPosition, Sweeps};
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::stream_event::{Reader, StreamEvent};
 
 #[derive(Default)]
 pub(super) struct Retention {
-    read: BTreeSet<Place>,
+    read: BTreeSet<ShardPosition>,
     sweeps: Sweeps,
 }
 
@@ -30,8 +30,8 @@ impl Invariant for Retention {
                 records,
                 ..
             } => {
-                let places = records.iter().map(|record| (*shard, record.position));
-                self.read.extend(places);
+                let locations = records.iter().map(|record| (*shard, record.position));
+                self.read.extend(locations);
                 Ok(())
             }
             StreamEvent::Searched { shard, horizon, .. } if *horizon != 1 => Err(format!(

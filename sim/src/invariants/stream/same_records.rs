@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Place;
+use super::ShardPosition;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
 use crate::net::MachineId;
@@ -11,7 +11,7 @@ use crate::stream_event::{Reader, Seen, StreamEvent};
 #[derive(Default)]
 pub(super) struct SameRecords {
     /// The record at each position, and the reader and machine that first saw it.
-    seen: BTreeMap<Place, (Seen, Reader, MachineId)>,
+    seen: BTreeMap<ShardPosition, (Seen, Reader, MachineId)>,
 }
 
 impl Invariant for SameRecords {

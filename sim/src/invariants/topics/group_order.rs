@@ -23,7 +23,7 @@ pub(super) struct GroupOrder {
 
 impl GroupOrder {
     fn arrived(&mut self, queue: &'static str, group: u64, copy: Arrival) -> Verdict {
-        let (partition, position) = copy.place;
+        let (partition, position) = copy.location;
         let (one, arrived) = self
             .arrived
             .entry((queue, group))

@@ -168,8 +168,8 @@ impl Life {
         };
         let may_be_absent = ends(self.states.first()) >= from;
         let mut met = vec![false; usize::from(may_be_absent)];
-        for (place, state) in self.states.iter().enumerate() {
-            if state.begun <= to && ends(self.states.get(place + 1)) >= from {
+        for (index, state) in self.states.iter().enumerate() {
+            if state.begun <= to && ends(self.states.get(index + 1)) >= from {
                 met.push(
                     state
                         .filter

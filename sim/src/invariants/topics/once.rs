@@ -12,7 +12,7 @@ use crate::topic_event::TopicEvent;
 #[derive(Default)]
 pub(super) struct Once {
     /// The partition and position, by queue and message number.
-    places: BTreeMap<(&'static str, u64), (PartitionId, u64)>,
+    locations: BTreeMap<(&'static str, u64), (PartitionId, u64)>,
 }
 
 impl Invariant for Once {
@@ -26,10 +26,10 @@ impl Invariant for Once {
         };
         for copy in copies {
             let first = self
-                .places
+                .locations
                 .entry((queue, copy.number))
-                .or_insert(copy.place);
-            if *first != copy.place {
+                .or_insert(copy.location);
+            if *first != copy.location {
                 return Err(format!(
                     "{queue} has {copy:?}, and another one at {first:?}"
                 ));

@@ -1,7 +1,7 @@
 //! The stream workload: producers put records, readers follow the shards on random nodes, and a resharder splits and
 //! merges them. After all faults have ended, a sweeper reads everything once more on each node.
 
-mod places;
+mod cursors;
 mod producer;
 mod reader;
 mod resharder;

@@ -9,7 +9,7 @@ use levada_broker::Stream;
 use levada_engine::proto::ShardRow;
 use levada_types::Timestamp;
 
-use super::places::Places;
+use super::cursors::Cursors;
 use super::{described, find, seen};
 use crate::event::Event;
 use crate::net::MachineId;
@@ -39,7 +39,7 @@ pub(super) async fn run(shared: Arc<Shared>, random: Random, me: u64) {
         shared,
         random,
         me,
-        places: Places::default(),
+        cursors: Cursors::default(),
         versions: BTreeMap::new(),
         arrived_ms: BTreeMap::new(),
     };
@@ -55,7 +55,7 @@ struct Follower {
     shared: Arc<Shared>,
     random: Random,
     me: u64,
-    places: Places,
+    cursors: Cursors,
     /// The stream version that each machine last reported.
     versions: BTreeMap<MachineId, u64>,
     /// The arrival time of the last record read from each shard.
@@ -72,17 +72,17 @@ impl Follower {
         let goes_back = self.random.per_mille(BACK_PER_MILLE);
         let shards: Vec<&ShardRow> = stream
             .shards()
-            .filter(|shard| goes_back || !self.places.has_ended(shard.number))
+            .filter(|shard| goes_back || !self.cursors.has_ended(shard.number))
             .collect();
         if shards.is_empty() {
             return None;
         }
         let shard = shards[self.random.index(shards.len())].clone();
         if goes_back {
-            let place = self.places.of(shard.number);
+            let cursor = self.cursors.of(shard.number);
             let back = self.random.within(0..=BACK_MAX);
-            self.places
-                .put(shard.number, place.saturating_sub(back), false);
+            self.cursors
+                .put(shard.number, cursor.saturating_sub(back), false);
         }
         if self.random.per_mille(SEARCH_PER_MILLE) {
             self.search(machine, shard).await;
@@ -105,7 +105,7 @@ impl Follower {
     }
 
     async fn read(&mut self, machine: MachineId, shard: ShardRow) {
-        let (number, from) = (shard.number, self.places.of(shard.number));
+        let (number, from) = (shard.number, self.cursors.of(shard.number));
         let records_max = self.random.within(1..=RECORDS_MAX) as usize;
         let bytes_max = self.random.within(1..=BYTES_MAX) as usize;
         let waits = self.random.per_mille(WAIT_PER_MILLE);
@@ -124,7 +124,7 @@ impl Follower {
         let Some(Ok(read)) = read.await else {
             return;
         };
-        self.places.put(number, read.next, read.at_end);
+        self.cursors.put(number, read.next, read.at_end);
         let Some(last) = read.records.last() else {
             if read.at_end {
                 self.note(machine, number, from, &read);
@@ -172,8 +172,8 @@ impl Follower {
             since: ends.since,
         }));
         // Only seek backward, so that the reader does not skip records itself.
-        if ends.since <= self.places.of(number) {
-            self.places.put(number, ends.since, false);
+        if ends.since <= self.cursors.of(number) {
+            self.cursors.put(number, ends.since, false);
         }
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn arrival(message: &ReceivedMessage) -> Arrival {
         subscription,
         published_at,
         group: message.record.group.parse().ok(),
-        place: (message.receipt.partition, message.receipt.position),
+        location: (message.receipt.partition, message.receipt.position),
     }
 }
 

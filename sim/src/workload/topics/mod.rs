@@ -83,9 +83,9 @@ impl Progress {
 
 /// The payload variant that a queue receives. A topic's queues alternate between the two variants.
 pub(crate) fn form_of(queue: &str) -> u8 {
-    let places = PLANS.iter().flat_map(|plan| plan.queues.iter().enumerate());
-    let mut of_it = places.filter(|(_, name)| **name == queue);
-    of_it.next().map_or(u8::MAX, |(place, _)| (place % 2) as u8)
+    let indexed = PLANS.iter().flat_map(|plan| plan.queues.iter().enumerate());
+    let mut of_it = indexed.filter(|(_, name)| **name == queue);
+    of_it.next().map_or(u8::MAX, |(index, _)| (index % 2) as u8)
 }
 
 /// The topic that a queue subscribes to.

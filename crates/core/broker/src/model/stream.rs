@@ -24,7 +24,7 @@ impl Stream {
             .iter()
             .enumerate()
             .filter(|(_, shard)| is_open(shard))
-            .map(|(place, shard)| (hash_of(&shard.first_hash), place))
+            .map(|(index, shard)| (hash_of(&shard.first_hash), index))
             .collect();
         open.sort_unstable();
         Some(Self {
@@ -43,8 +43,8 @@ impl Stream {
     /// The open shard whose range contains a hash key.
     pub fn shard_for(&self, hash: u128) -> Option<&ShardRow> {
         let after = self.open.partition_point(|(first, _)| *first <= hash);
-        let (_, place) = self.open.get(after.checked_sub(1)?)?;
-        self.row.shards.get(*place)
+        let (_, index) = self.open.get(after.checked_sub(1)?)?;
+        self.row.shards.get(*index)
     }
 
     /// The shard with this number, unless it is still pending.
@@ -59,7 +59,7 @@ impl Stream {
 
     /// The open shards, ordered by hash key.
     pub fn open_shards(&self) -> impl ExactSizeIterator<Item = &ShardRow> {
-        self.open.iter().map(|(_, place)| &self.row.shards[*place])
+        self.open.iter().map(|(_, index)| &self.row.shards[*index])
     }
 
     /// The child shards of a shard that are not pending, ordered by number.

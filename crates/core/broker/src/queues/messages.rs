@@ -481,8 +481,8 @@ pub(crate) fn in_order<'a, T: 'a, R: Copy>(
 ) -> Vec<R> {
     let mut ordered = vec![decode(0); count];
     for (group, results) in groups.zip(results) {
-        for ((place, _), result) in group.iter().zip(results) {
-            ordered[*place] = decode(result);
+        for ((index, _), result) in group.iter().zip(results) {
+            ordered[*index] = decode(result);
         }
     }
     ordered

@@ -150,8 +150,8 @@ impl Broker {
                 .router
                 .route(partition)
                 .and_then(|route| route.leader());
-            for (place, queue) in queues.into_iter().enumerate() {
-                let stats = reply.as_ref().and_then(|reply| reply.partitions.get(place));
+            for (index, queue) in queues.into_iter().enumerate() {
+                let stats = reply.as_ref().and_then(|reply| reply.partitions.get(index));
                 found
                     .entry(QueueId(queue))
                     .or_default()

@@ -80,7 +80,7 @@ pub enum CountedOf {
     /// A queue, topic or stream, by ID.
     Number(u64),
     /// Another resource, by account, region and name.
-    Place(String),
+    Name(String),
 }
 
 /// The aggregate of several samples.
@@ -132,11 +132,11 @@ impl Counts {
         let Some(more) = values.into_iter().map(Samples::of).reduce(Samples::and) else {
             return;
         };
-        let place = match &of {
+        let index = match &of {
             CountedOf::Number(number) => usize::try_from(*number).unwrap_or(0),
-            CountedOf::Place(place) => place.len(),
+            CountedOf::Name(name) => name.len(),
         };
-        let mut table = self.0[place % TABLES]
+        let mut table = self.0[index % TABLES]
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         table

@@ -22,7 +22,7 @@ pub struct StreamQueue {
     /// The stream.
     pub stream: Arc<Stream>,
     /// The index of the queue in the stream's row.
-    place: usize,
+    index: usize,
 }
 
 /// Selects a queue's live records or its dead letters.
@@ -48,13 +48,13 @@ pub struct StreamReceipt {
 impl StreamQueue {
     /// Finds the first queue of a stream that satisfies `matches`.
     pub fn find(stream: Arc<Stream>, is_it: impl Fn(&StreamQueueRow) -> bool) -> Option<Self> {
-        let place = stream.row.queues.iter().position(is_it)?;
-        Some(Self { stream, place })
+        let index = stream.row.queues.iter().position(is_it)?;
+        Some(Self { stream, index })
     }
 
     /// The queue's row.
     pub fn row(&self) -> &StreamQueueRow {
-        &self.stream.row.queues[self.place]
+        &self.stream.row.queues[self.index]
     }
 
     /// The ID under which records are claimed and polls wait.

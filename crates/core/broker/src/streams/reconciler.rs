@@ -198,20 +198,20 @@ async fn settle_queues(broker: &Broker, row: &mut StreamRow) -> Result<(), Route
 /// Closes parents and opens their children. If the desired shard count needs more steps, adds the next children.
 async fn update(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteError> {
     let parents: BTreeSet<u32> = replaced_shards(&row).collect();
-    let places = (0..row.shards.len())
+    let indexes = (0..row.shards.len())
         .filter(|p| row.is_closed_feed() || parents.contains(&row.shards[*p].number));
-    let closed = places.map(|place| {
+    let closed = indexes.map(|index| {
         let row = &row;
         async move {
-            let end = broker.configure_shard(row, &row.shards[place]).await?;
-            Ok::<_, RouteError>((place, end))
+            let end = broker.configure_shard(row, &row.shards[index]).await?;
+            Ok::<_, RouteError>((index, end))
         }
     });
     let ends = try_join_all(closed).await?;
     let children = row.shards.iter().filter(|shard| shard.pending);
     try_join_all(children.map(|child| broker.configure_shard(&row, child))).await?;
-    for (place, end) in ends {
-        row.shards[place].end = end;
+    for (index, end) in ends {
+        row.shards[index].end = end;
     }
     row.shards
         .iter_mut()

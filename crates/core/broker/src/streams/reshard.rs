@@ -16,8 +16,8 @@ pub enum Resharding {
 /// Creates `shards` open shards with equal hash key ranges, spread evenly over the partitions, with adjacent shards
 /// together.
 pub(super) fn equal_shares(shards: u32, partitions: &[u32]) -> Vec<ShardRow> {
-    let of = |place: u32| place as usize * partitions.len() / shards as usize;
-    let shares = (0..shards).filter_map(|place| Some((place, partitions.get(of(place))?)));
+    let of = |index: u32| index as usize * partitions.len() / shards as usize;
+    let shares = (0..shards).filter_map(|index| Some((index, partitions.get(of(index))?)));
     shares
         .map(|(number, partition)| ShardRow {
             number,

@@ -26,7 +26,7 @@ pub struct StreamRecord {
 }
 
 /// A record with its index in the request.
-type Placed = (usize, StreamRecord);
+type IndexedRecord = (usize, StreamRecord);
 
 /// The result for one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,16 +62,16 @@ impl Broker {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut stream = stream.clone();
         let mut results = vec![Put::Failed; records.len()];
-        let mut left: Vec<Placed> = records.into_iter().enumerate().collect();
+        let mut left: Vec<IndexedRecord> = records.into_iter().enumerate().collect();
         let mut failed = None;
         loop {
-            let mut shards: BTreeMap<u32, (&ShardRow, Vec<Placed>)> = BTreeMap::new();
-            for (place, record) in left.drain(..) {
+            let mut shards: BTreeMap<u32, (&ShardRow, Vec<IndexedRecord>)> = BTreeMap::new();
+            for (index, record) in left.drain(..) {
                 let shard = stream
                     .shard_for(record.hash)
                     .ok_or(RouteError::Unavailable)?;
                 let (_, records) = shards.entry(shard.number).or_insert((shard, Vec::new()));
-                records.push((place, record));
+                records.push((index, record));
             }
             let puts = shards.into_values().map(|(shard, records)| {
                 let stream = &stream;
@@ -82,8 +82,8 @@ impl Broker {
                 match answer {
                     Ok(outcome) if outcome.closed => closed.extend(records),
                     Ok(outcome) => {
-                        for ((place, _), position) in records.iter().zip(outcome.positions) {
-                            results[*place] = match position {
+                        for ((index, _), position) in records.iter().zip(outcome.positions) {
+                            results[*index] = match position {
                                 0 => Put::Throttled,
                                 position => Put::Kept {
                                     shard: shard.number,
@@ -138,7 +138,7 @@ impl Broker {
         &self,
         stream: &Stream,
         shard: &ShardRow,
-        records: &[Placed],
+        records: &[IndexedRecord],
     ) -> Result<PutRecordsOutcome, RouteError> {
         self.router.check_capacity(PartitionId(shard.partition))?;
         for _ in 0..3 {

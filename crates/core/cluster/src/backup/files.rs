@@ -82,7 +82,7 @@ impl BackupError {
 /// A directory or object store from which a backup is read.
 pub trait Source: Send + Sync {
     /// The path or URL for messages. File names are appended to it.
-    fn place(&self) -> PathBuf;
+    fn location(&self) -> PathBuf;
 
     /// Opens a file for reading. May block the thread.
     ///
@@ -92,7 +92,7 @@ pub trait Source: Send + Sync {
 }
 
 impl Source for PathBuf {
-    fn place(&self) -> PathBuf {
+    fn location(&self) -> PathBuf {
         self.clone()
     }
 
@@ -192,8 +192,8 @@ impl Manifest {
 
     /// Reads the manifest of a backup.
     pub fn read(from: &dyn Source) -> Result<Self, BackupError> {
-        let place = from.place();
-        let path = place.join(MANIFEST_FILE);
+        let location = from.location();
+        let path = location.join(MANIFEST_FILE);
         let mut bytes = Vec::new();
         let read = from
             .open(MANIFEST_FILE)
@@ -202,7 +202,7 @@ impl Manifest {
             Ok(_) => {}
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
                 return Err(BackupError::damaged(
-                    &place,
+                    &location,
                     format!("{MANIFEST_FILE} is missing (a backup writes this file last)"),
                 ));
             }
@@ -260,7 +260,7 @@ impl Framer {
             ));
         }
         let chunk = match &self.seal {
-            Some(seal) => seal.seal(&place(&self.summary), &chunk),
+            Some(seal) => seal.seal(&associated_data(&self.summary), &chunk),
             None => chunk,
         };
         let length = u32::try_from(chunk.len()).map_err(|_| {
@@ -289,11 +289,11 @@ impl Framer {
 }
 
 /// The associated data for encrypting a chunk: its partition, and the offset of its frame in the file.
-fn place(written: &FileSummary) -> [u8; 12] {
-    let mut place = [0; 12];
-    place[..4].copy_from_slice(&written.partition.to_le_bytes());
-    place[4..].copy_from_slice(&written.bytes.to_le_bytes());
-    place
+fn associated_data(written: &FileSummary) -> [u8; 12] {
+    let mut context = [0; 12];
+    context[..4].copy_from_slice(&written.partition.to_le_bytes());
+    context[4..].copy_from_slice(&written.bytes.to_le_bytes());
+    context
 }
 
 /// Writes one partition's file to a directory, chunk by chunk.
@@ -363,7 +363,7 @@ impl PartitionReader {
         summary: &FileSummary,
         seal: Option<Arc<Seal>>,
     ) -> Result<Self, BackupError> {
-        let path = from.place().join(&summary.file);
+        let path = from.location().join(&summary.file);
         let file = from.open(&summary.file).map_err(|e| match e.kind() {
             io::ErrorKind::NotFound => {
                 BackupError::damaged(&path, "the file is listed in the manifest but is missing")
@@ -393,7 +393,7 @@ impl PartitionReader {
             }
             return Err(self.damaged("the file does not match the manifest"));
         }
-        let place = place(&self.found);
+        let context = associated_data(&self.found);
         let header = self.take(8)?;
         let (length, crc) = header.split_at(4);
         let number = |bytes: &[u8]| bytes.try_into().map_or(0, u32::from_le_bytes);
@@ -407,7 +407,7 @@ impl PartitionReader {
         }
         let chunk = match &self.seal {
             Some(seal) => seal
-                .open(&place, &chunk)
+                .open(&context, &chunk)
                 .map_err(|e| self.damaged(&e.to_string()))?,
             None => chunk,
         };

@@ -257,7 +257,7 @@ fn make_only_member(state: &mut Partition, new: &NewCluster) {
         member: Some(member),
     }));
     let rows: Vec<PartitionRow> = catalog
-        .all_placed()
+        .placements()
         .map(|row| PartitionRow {
             nodes: vec![new.node.0],
             leader: new.node.0,

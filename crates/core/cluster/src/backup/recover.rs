@@ -155,7 +155,7 @@ impl Recovery<'_> {
             )));
         };
         let count = catalog
-            .all_placed()
+            .placements()
             .map(|row| row.partition + 1)
             .fold(partition_count, u32::max);
         new.add_partition(state, report.last_index);

@@ -10,7 +10,7 @@ use super::partition_restore::{PartitionRestore, Restored, Target};
 pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, BackupError> {
     let manifest = Manifest::read(from)?;
     let seal = MasterKeys::seal(target.keys, manifest.encryption.as_ref())
-        .map_err(|e| BackupError::Failed(format!("{}: {e}", from.place().display())))?;
+        .map_err(|e| BackupError::Failed(format!("{}: {e}", from.location().display())))?;
     target.create(
         manifest.partitions.len(),
         manifest.began_ms,
@@ -26,7 +26,7 @@ pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, Backu
                 rows.extend(chunk.rows.into_iter().map(|row| (row.key, row.value)));
                 blocks = chunk.blocks;
             }
-            let path = from.place().join(&summary.file);
+            let path = from.location().join(&summary.file);
             let mut partition =
                 PartitionRestore::new(new, target, path, PartitionId(summary.partition), rows)?;
             loop {

@@ -67,12 +67,12 @@ impl Catalog {
     }
 
     /// The desired replica placement of a partition. `None` means a replica on every member.
-    pub fn placed(&self, partition: PartitionId) -> Option<&PartitionRow> {
+    pub fn placement_of(&self, partition: PartitionId) -> Option<&PartitionRow> {
         self.members.placement.row(partition)
     }
 
     /// All placement rows, in partition order.
-    pub fn all_placed(&self) -> impl Iterator<Item = &PartitionRow> {
+    pub fn placements(&self) -> impl Iterator<Item = &PartitionRow> {
         self.members.placement.rows()
     }
 

@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::place::{Place, Turns};
+use crate::rank::{DeliveryRank, Turns};
 
 /// A group's index in the slab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ struct Group {
     /// Sorted. Usually the few positions that one receive has claimed.
     in_flight: Vec<u64>,
     /// Has the default value if the group is blocked or was never served, and always in format 1.
-    place: Place,
+    rank: DeliveryRank,
 }
 
 impl Group {
@@ -42,8 +42,8 @@ impl Group {
     }
 
     fn insert_in_flight(&mut self, position: u64) {
-        let place = self.in_flight.partition_point(|p| *p < position);
-        self.in_flight.insert(place, position);
+        let index = self.in_flight.partition_point(|p| *p < position);
+        self.in_flight.insert(index, position);
     }
 
     fn remove_in_flight(&mut self, position: u64) {
@@ -60,7 +60,7 @@ pub(super) struct Groups {
     free: BTreeMap<u64, GroupNumber>,
     blocked: BTreeMap<u64, GroupNumber>,
     /// The delivery order of the groups.
-    order: BTreeMap<Place, GroupNumber>,
+    order: BTreeMap<DeliveryRank, GroupNumber>,
     turns: Turns,
     /// Messages from this position on are delayed.
     visible_below: u64,
@@ -125,11 +125,11 @@ impl Groups {
         let range = before.min(position)..before.max(position);
         let concerned: Vec<_> = self.free.range(range).map(|(f, g)| (*f, *g)).collect();
         for (first, number) in concerned {
-            let place = self.get(number).place.or_at(first);
+            let rank = self.get(number).rank.or_at(first);
             if first < position {
-                self.order.insert(place, number);
+                self.order.insert(rank, number);
             } else {
-                self.order.remove(&place);
+                self.order.remove(&rank);
             }
         }
     }
@@ -274,11 +274,11 @@ impl Groups {
         let was_free = self.get(number).is_free();
         self.unindex(number);
         let group = self.get_mut(number);
-        let place = group.waiting.partition_point(|p| *p < position);
-        group.waiting.insert(place, position);
+        let index = group.waiting.partition_point(|p| *p < position);
+        group.waiting.insert(index, position);
         group.remove_in_flight(position);
         self.waiting += 1;
-        self.update_place(number, was_free, behind);
+        self.update_rank(number, was_free, behind);
         self.index(number);
     }
 
@@ -288,14 +288,14 @@ impl Groups {
         let was_free = self.get(number).is_free();
         self.unindex(number);
         self.get_mut(number).remove_in_flight(position);
-        self.update_place(number, was_free, behind);
+        self.update_rank(number, was_free, behind);
         self.index_or_remove(number)
     }
 
     /// Assigns a rank to a group that has just become free.
-    fn update_place(&mut self, number: GroupNumber, was_free: bool, behind: u64) {
+    fn update_rank(&mut self, number: GroupNumber, was_free: bool, behind: u64) {
         if !was_free && self.get(number).is_free() {
-            self.get_mut(number).place = self.turns.next(behind);
+            self.get_mut(number).rank = self.turns.next(behind);
         }
     }
 
@@ -339,19 +339,19 @@ impl Groups {
     }
 
     /// The groups that have a non-default rank, in name order.
-    pub(super) fn places(&self) -> impl Iterator<Item = (&str, Place)> + '_ {
-        let places = self.by_name.iter();
-        let places = places.map(|(name, number)| (&**name, self.get(*number).place));
-        places.filter(|(_, place)| *place != Place::default())
+    pub(super) fn ranks(&self) -> impl Iterator<Item = (&str, DeliveryRank)> + '_ {
+        let ranks = self.by_name.iter();
+        let ranks = ranks.map(|(name, number)| (&**name, self.get(*number).rank));
+        ranks.filter(|(_, rank)| *rank != DeliveryRank::default())
     }
 
     /// Restores a group's rank from a snapshot. Returns `false` unless the group exists and is free.
-    pub(super) fn restore_place(&mut self, name: &str, place: Place) -> bool {
+    pub(super) fn restore_rank(&mut self, name: &str, rank: DeliveryRank) -> bool {
         let Some(number) = self.by_name.get(name).copied() else {
             return false;
         };
         self.unindex(number);
-        self.get_mut(number).place = place;
+        self.get_mut(number).rank = rank;
         self.index(number);
         self.get(number).is_free()
     }
@@ -396,7 +396,7 @@ impl Groups {
             name: name.clone(),
             waiting: VecDeque::new(),
             in_flight: Vec::new(),
-            place: Place::default(),
+            rank: DeliveryRank::default(),
         };
         let number = self.unused.pop().unwrap_or_else(|| {
             self.slab.push(None);
@@ -412,13 +412,13 @@ impl Groups {
     /// Removes a group from `free` and `order`, or from `blocked`. Call before changing the group.
     fn unindex(&mut self, number: GroupNumber) {
         let group = self.get(number);
-        let (is_free, place) = (group.is_free(), group.place);
+        let (is_free, rank) = (group.is_free(), group.rank);
         let Some(first) = group.waiting.front().copied() else {
             return;
         };
         if is_free {
             self.free.remove(&first);
-            self.order.remove(&place.or_at(first));
+            self.order.remove(&rank.or_at(first));
         } else {
             self.blocked.remove(&first);
         }
@@ -429,9 +429,9 @@ impl Groups {
         let group = self.get_mut(number);
         let is_free = group.is_free();
         if !is_free {
-            group.place = Place::default();
+            group.rank = DeliveryRank::default();
         }
-        let place = group.place;
+        let rank = group.rank;
         let Some(first) = group.waiting.front().copied() else {
             return;
         };
@@ -441,7 +441,7 @@ impl Groups {
         }
         self.free.insert(first, number);
         if first < self.visible_below {
-            self.order.insert(place.or_at(first), number);
+            self.order.insert(rank.or_at(first), number);
         }
     }
 

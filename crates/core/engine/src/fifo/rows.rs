@@ -26,7 +26,7 @@ use super::dedup::Deduplication;
 use super::delay::Run;
 use super::fences::{SECTION_FENCE_FLOOR, SECTION_FENCES};
 use super::{Attempts, FifoQueue, Flight, Repeats, Returned};
-use crate::place::Place;
+use crate::rank::DeliveryRank;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
 const SECTION_DELAY: u8 = 0x80;
@@ -80,10 +80,10 @@ impl FifoQueue {
             rows.put_all(SECTION_DEDUPLICATION, ids.iter(), Deduplication::write);
         }
         rows.put_all(SECTION_ATTEMPTS, self.attempts.iter(), Attempts::write);
-        rows.put_all(SECTION_RANKS, self.groups.places(), |w, (name, place)| {
+        rows.put_all(SECTION_RANKS, self.groups.ranks(), |w, (name, rank)| {
             w.bytes(name.as_bytes());
-            w.u64(place.behind);
-            w.u64(place.turn);
+            w.u64(rank.behind);
+            w.u64(rank.turn);
         });
         if self.groups.last_turn() > 0 {
             let mut w = Writer::default();
@@ -157,7 +157,7 @@ impl FifoQueue {
                         .ok_or(RestoreError::Row("claim"))?;
                     (repeats.generation, repeats.count) = (r.u32()?, r.u32()?);
                 }
-                SECTION_RANKS => self.load_place(&mut r)?,
+                SECTION_RANKS => self.load_rank(&mut r)?,
                 SECTION_LAST_SEQUENCE => self.groups.restore_last_turn(r.u64()?),
                 SECTION_TAGGED_DEDUPLICATION => {
                     self.deduplication.restore_tagged(r.u64()?, &mut r)?
@@ -187,13 +187,13 @@ impl FifoQueue {
         Ok(())
     }
 
-    fn load_place(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
+    fn load_rank(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
         let name = r.str()?;
-        let place = Place {
+        let rank = DeliveryRank {
             behind: r.u64()?,
             turn: r.u64()?,
         };
-        match self.groups.restore_place(name, place) {
+        match self.groups.restore_rank(name, rank) {
             true => Ok(()),
             false => Err(RestoreError::Row("FIFO group position")),
         }

@@ -9,7 +9,7 @@ use levada_types::Timestamp;
 
 use super::returned::Returned;
 use super::tenants::TenantId;
-use crate::place::Place;
+use crate::rank::DeliveryRank;
 
 /// The receive count and first receive time of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -158,19 +158,19 @@ impl Ready {
     }
 
     /// The next returned message, if it ranks before all unreceived messages.
-    fn first_returned(&self) -> Option<(Place, u64)> {
+    fn first_returned(&self) -> Option<(DeliveryRank, u64)> {
         let first = self.returned.first()?;
-        let untouched = self.untouched.first().map(Place::at);
+        let untouched = self.untouched.first().map(DeliveryRank::at);
         untouched
             .is_none_or(|untouched| first.0 < untouched)
             .then_some(first)
     }
 
     /// The rank of the message that `pop` would return.
-    pub(super) fn head(&self) -> Option<Place> {
+    pub(super) fn head(&self) -> Option<DeliveryRank> {
         match self.first_returned() {
-            Some((place, position)) => Some(place.or_at(position)),
-            None => self.untouched.first().map(Place::at),
+            Some((rank, position)) => Some(rank.or_at(position)),
+            None => self.untouched.first().map(DeliveryRank::at),
         }
     }
 
@@ -285,8 +285,10 @@ mod tests {
         };
         let mut ready = Ready::default();
         ready.untouched.add(10, 20);
-        ready.returned.insert(12_000, history, Place::default());
-        ready.returned.insert(3, history, Place::default());
+        ready
+            .returned
+            .insert(12_000, history, DeliveryRank::default());
+        ready.returned.insert(3, history, DeliveryRank::default());
         let mut found = BTreeMap::from([(11_000, history)]);
         ready.gather_from(1, 3, &mut found);
         assert_eq!(found.keys().copied().collect::<Vec<_>>(), [3, 10, 11]);

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ready::ReceiveHistory;
-use crate::place::Place;
+use crate::rank::DeliveryRank;
 
 /// All returned messages of a tenant.
 #[derive(Default)]
 pub(super) struct Returned {
-    by_position: BTreeMap<u64, (ReceiveHistory, Place)>,
+    by_position: BTreeMap<u64, (ReceiveHistory, DeliveryRank)>,
     /// (rank, position)
-    order: BTreeSet<(Place, u64)>,
+    order: BTreeSet<(DeliveryRank, u64)>,
 }
 
 impl Returned {
@@ -18,21 +18,21 @@ impl Returned {
         self.by_position.len() as u64
     }
 
-    pub(super) fn insert(&mut self, position: u64, history: ReceiveHistory, place: Place) {
-        if let Some((_, before)) = self.by_position.insert(position, (history, place)) {
+    pub(super) fn insert(&mut self, position: u64, history: ReceiveHistory, rank: DeliveryRank) {
+        if let Some((_, before)) = self.by_position.insert(position, (history, rank)) {
             self.order.remove(&(before, position));
         }
-        self.order.insert((place, position));
+        self.order.insert((rank, position));
     }
 
     pub(super) fn remove(&mut self, position: u64) -> Option<ReceiveHistory> {
-        let (history, place) = self.by_position.remove(&position)?;
-        self.order.remove(&(place, position));
+        let (history, rank) = self.by_position.remove(&position)?;
+        self.order.remove(&(rank, position));
         Some(history)
     }
 
     /// The rank and position of the next message to deliver.
-    pub(super) fn first(&self) -> Option<(Place, u64)> {
+    pub(super) fn first(&self) -> Option<(DeliveryRank, u64)> {
         self.order.first().copied()
     }
 
@@ -63,8 +63,8 @@ impl Returned {
     }
 
     /// All messages, in position order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, ReceiveHistory, Place)> + '_ {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, ReceiveHistory, DeliveryRank)> + '_ {
         let all = self.by_position.iter();
-        all.map(|(position, (history, place))| (*position, *history, *place))
+        all.map(|(position, (history, rank))| (*position, *history, *rank))
     }
 }

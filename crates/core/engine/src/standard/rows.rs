@@ -9,7 +9,7 @@ use super::kept::KeptRun;
 use super::ready::ReceiveHistory;
 use super::tenants::{TenantId, UNGROUPED};
 use super::{ClaimState, StandardQueue};
-use crate::place::Place;
+use crate::rank::DeliveryRank;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
 /// The id of the last tenant, if there ever was one.
@@ -60,9 +60,9 @@ impl StandardQueue {
             let all = ready.clone();
             all.flat_map(|(id, of)| of.returned.iter().map(move |one| (id, one)))
         };
-        let has_place = |place: &Place| *place != Place::default();
-        let unplaced = returned().filter(|(_, (.., p))| !has_place(p));
-        rows.put_all(SECTION_RETURNED, unplaced, |w, (id, returned)| {
+        let has_rank = |rank: &DeliveryRank| *rank != DeliveryRank::default();
+        let unranked = returned().filter(|(_, (.., p))| !has_rank(p));
+        rows.put_all(SECTION_RETURNED, unranked, |w, (id, returned)| {
             let (position, history, _) = returned;
             w.u64(id);
             w.u64(position);
@@ -87,14 +87,14 @@ impl StandardQueue {
             w.u64(run.quantum);
             w.u64(run.tenant);
         });
-        let placed = returned().filter(|(_, (.., p))| has_place(p));
-        rows.put_all(SECTION_RANKED, placed, |w, (id, returned)| {
-            let (position, history, place) = returned;
+        let ranked = returned().filter(|(_, (.., p))| has_rank(p));
+        rows.put_all(SECTION_RANKED, ranked, |w, (id, returned)| {
+            let (position, history, rank) = returned;
             w.u64(id);
             w.u64(position);
             write_history(w, &history);
-            w.u64(place.behind);
-            w.u64(place.turn);
+            w.u64(rank.behind);
+            w.u64(rank.turn);
         });
         if self.tenants.turns.last > 0 {
             let mut w = Writer::default();
@@ -130,16 +130,16 @@ impl StandardQueue {
                 SECTION_RETURNED | SECTION_RANKED => {
                     let (tenant, position) = (r.u64()?, r.u64()?);
                     let history = read_history(r)?;
-                    let place = if section == SECTION_RANKED {
-                        Place {
+                    let rank = if section == SECTION_RANKED {
+                        DeliveryRank {
                             behind: r.u64()?,
                             turn: r.u64()?,
                         }
                     } else {
-                        Place::default()
+                        DeliveryRank::default()
                     };
                     self.tenants
-                        .restore_returned(tenant, position, history, place);
+                        .restore_returned(tenant, position, history, rank);
                 }
                 SECTION_LAST_SEQUENCE => self.tenants.turns.last = r.u64()?,
                 SECTION_CLAIMS => self.load_claim(r)?,

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ready::{Picked, Ready, ReceiveHistory};
-use crate::place::{Place, Turns};
+use crate::rank::{DeliveryRank, Turns};
 
 /// Identifies a tenant. IDs are assigned in order of first appearance, and never reused.
 pub(super) type TenantId = u64;
@@ -31,7 +31,7 @@ pub(super) struct GroupedTenants {
     pub(super) by_group: BTreeMap<Box<str>, TenantId>,
     /// The delivery order: (in-flight count, rank of the next message, tenant) of each tenant with a ready message,
     /// including [`UNGROUPED`].
-    pub(super) order: BTreeSet<(u64, Place, TenantId)>,
+    pub(super) order: BTreeSet<(u64, DeliveryRank, TenantId)>,
     /// (lowest ready position, tenant) of the same tenants.
     pub(super) lowest: BTreeSet<(u64, TenantId)>,
     /// By position: the tenant of each ready message that returned from a claim, unless it is [`UNGROUPED`].
@@ -41,7 +41,7 @@ pub(super) struct GroupedTenants {
 /// A tenant's entries in `GroupedTenants::order` and `GroupedTenants::lowest`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Keys {
-    pub(super) order: (u64, Place, TenantId),
+    pub(super) order: (u64, DeliveryRank, TenantId),
     pub(super) lowest: (u64, TenantId),
 }
 
@@ -247,10 +247,10 @@ impl TenantQueues {
         history: ReceiveHistory,
         behind: u64,
     ) {
-        let place = self.turns.next(behind);
+        let rank = self.turns.next(behind);
         self.change(tenant, |ready, in_flight, _| {
             *in_flight = in_flight.saturating_sub(1);
-            ready.returned.insert(position, history, place);
+            ready.returned.insert(position, history, rank);
         });
         self.note_returned(tenant, position);
     }
@@ -261,10 +261,10 @@ impl TenantQueues {
         tenant: TenantId,
         position: u64,
         history: ReceiveHistory,
-        place: Place,
+        rank: DeliveryRank,
     ) {
         self.change(tenant, |ready, _, _| {
-            ready.returned.insert(position, history, place)
+            ready.returned.insert(position, history, rank)
         });
         self.note_returned(tenant, position);
     }
@@ -300,7 +300,7 @@ impl TenantQueues {
             if let Some(history) = history.filter(|history| history.receive_count == generation) {
                 ready
                     .returned
-                    .insert(position, history.uncounted(), Place::default());
+                    .insert(position, history.uncounted(), DeliveryRank::default());
             }
         });
     }

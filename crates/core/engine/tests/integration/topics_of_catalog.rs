@@ -171,10 +171,10 @@ impl World {
     }
 
     fn set_topic(&mut self, pick: usize, is_stale: bool) {
-        let Some(place) = self.pick_topic(pick) else {
+        let Some(index) = self.pick_topic(pick) else {
             return;
         };
-        let old = self.topics[place].clone();
+        let old = self.topics[index].clone();
         let mut row = old.clone();
         row.attributes.insert("at".into(), self.at_ms.to_string());
         // The name cannot change: this value must be ignored.
@@ -195,14 +195,14 @@ impl World {
         row.name = old.name;
         row.version += 1;
         assert_eq!(answer, Ok(catalog_outcome::Kind::Topic(row.clone())));
-        self.topics[place] = row;
+        self.topics[index] = row;
     }
 
     fn drop_topic(&mut self, pick: usize) {
-        let Some(place) = self.pick_topic(pick) else {
+        let Some(index) = self.pick_topic(pick) else {
             return;
         };
-        let topic = self.topics.remove(place).topic;
+        let topic = self.topics.remove(index).topic;
         self.subscriptions.retain(|row| row.topic != topic);
         let drop = proto::DropTopic {
             topic,
@@ -221,7 +221,7 @@ impl World {
     ) {
         let topic = self
             .pick_topic(pick)
-            .map_or(999, |place| self.topics[place].topic);
+            .map_or(999, |index| self.topics[index].topic);
         let row = SubscriptionRow {
             topic,
             account: account.to_string(),
@@ -241,7 +241,7 @@ impl World {
             }),
         };
         let answer = self.apply(catalog::Kind::SetSubscription(set));
-        let Some(place) = self.topics.iter().position(|row| row.topic == topic) else {
+        let Some(index) = self.topics.iter().position(|row| row.topic == topic) else {
             assert_eq!(answer, Err(Refusal::NoSuchTopic));
             return;
         };
@@ -250,10 +250,10 @@ impl World {
             assert_eq!(answer, Ok(outcome_of(old, true)));
             return;
         }
-        self.topics[place].version += 1;
+        self.topics[index].version += 1;
         let row = SubscriptionRow {
             subscription: self.number(),
-            version: self.topics[place].version,
+            version: self.topics[index].version,
             created_at: self.at_ms,
             queue: if is_pushed { self.number() } else { 0 },
             ..row
@@ -263,10 +263,10 @@ impl World {
     }
 
     fn change(&mut self, pick: usize, is_stale: bool, confirms: bool, is_replayed: bool) {
-        let Some(place) = self.pick_subscription(pick) else {
+        let Some(index) = self.pick_subscription(pick) else {
             return;
         };
-        let old = self.subscriptions[place].clone();
+        let old = self.subscriptions[index].clone();
         let mut row = old.clone();
         if confirms {
             row.token = bytes::Bytes::new();
@@ -297,14 +297,14 @@ impl World {
             row.replay = row.version;
         }
         assert_eq!(answer, Ok(outcome_of(&row, false)));
-        self.subscriptions[place] = row;
+        self.subscriptions[index] = row;
     }
 
     fn unsubscribe(&mut self, pick: usize, is_stale: bool) {
-        let Some(place) = self.pick_subscription(pick) else {
+        let Some(index) = self.pick_subscription(pick) else {
             return;
         };
-        let old = self.subscriptions[place].clone();
+        let old = self.subscriptions[index].clone();
         let drop = proto::DropSubscription {
             subscription: old.subscription,
             if_version: if is_stale { old.version + 1 } else { 0 },
@@ -315,7 +315,7 @@ impl World {
             return;
         }
         assert!(answer.is_ok());
-        self.subscriptions.remove(place);
+        self.subscriptions.remove(index);
         self.touch(old.topic, true);
     }
 

@@ -38,7 +38,7 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>
         open_stores: Arc::new(open_stores),
         ..Environment::default()
     };
-    environment.host.blocking = Blocking::InPlace;
+    environment.host.blocking = Blocking::Inline;
     let options = NodeOptions::alone(dir.path(), 1);
     let node = Node::start_in(environment, options).await;
     let node = node.expect("the node starts");

@@ -45,15 +45,15 @@ const TRAIL_FOR: Duration = Duration::from_secs(1);
 /// A group's single slot for a batched follower. With two batched followers, the quorum would wait for their delays.
 #[derive(Clone)]
 pub(crate) struct Seat {
-    place: Arc<Semaphore>,
+    permit: Arc<Semaphore>,
     disk: Slowness,
 }
 
 impl Seat {
     /// Creates the slot for a group whose leader writes to `disk`.
     pub(crate) fn new(disk: Slowness) -> Self {
-        let place = Arc::new(Semaphore::new(1));
-        Self { place, disk }
+        let permit = Arc::new(Semaphore::new(1));
+        Self { permit, disk }
     }
 
     /// Fails on a slow disk, where committing on the fastest two of three syncs gains more than batching saves.
@@ -61,7 +61,7 @@ impl Seat {
         if self.disk.is_slow() {
             return None;
         }
-        self.place.clone().try_acquire_owned().ok()
+        self.permit.clone().try_acquire_owned().ok()
     }
 }
 

@@ -90,10 +90,10 @@ fn corrupt_block_delays_compaction_until_it_is_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Arc::new(RealDisk));
     let live = fill(&store, 2);
-    let Found::OnDisk { place, .. } = store.shared.index().find(id(P1, 21)) else {
+    let Found::OnDisk { location, .. } = store.shared.index().find(id(P1, 21)) else {
         panic!("the block is not on disk");
     };
-    flip_bit(&place.file.path, 8 * (place.offset + 500)).unwrap();
+    flip_bit(&location.file.path, 8 * (location.offset + 500)).unwrap();
     set_pressure(&store, Pressure::Full);
     while store.work() {}
     let error = store.read_block(id(P1, 21)).unwrap_err();
@@ -101,7 +101,7 @@ fn corrupt_block_delays_compaction_until_it_is_replaced() {
 
     store.put(id(P1, 21), records(21, RECORD_BYTES));
     store.sync_all().unwrap();
-    assert!(!place.file.path.exists());
+    assert!(!location.file.path.exists());
     check(&store, &live);
 }
 

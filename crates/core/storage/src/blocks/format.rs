@@ -140,12 +140,12 @@ impl Header {
 }
 
 /// The associated data for encrypting a block, which binds the ciphertext to the block's ID.
-fn place(id: BlockId) -> [u8; 20] {
-    let mut place = [0; 20];
-    place[..4].copy_from_slice(&id.partition.0.to_le_bytes());
-    place[4..12].copy_from_slice(&id.log.to_le_bytes());
-    place[12..].copy_from_slice(&id.first.to_le_bytes());
-    place
+fn associated_data(id: BlockId) -> [u8; 20] {
+    let mut aad = [0; 20];
+    aad[..4].copy_from_slice(&id.partition.0.to_le_bytes());
+    aad[4..12].copy_from_slice(&id.log.to_le_bytes());
+    aad[12..].copy_from_slice(&id.first.to_le_bytes());
+    aad
 }
 
 /// The next multiple of [`ALIGNMENT`].
@@ -178,7 +178,7 @@ pub(super) fn encode(
         out.extend_from_slice(record);
     }
     if let Some(seal) = seal {
-        let sealed = seal.seal(&place(id), &out[table..]);
+        let sealed = seal.seal(&associated_data(id), &out[table..]);
         out.truncate(table);
         out.extend_from_slice(&sealed);
     }
@@ -216,7 +216,7 @@ pub(super) fn decode_payload(
         ));
     }
     let payload = &payload.slice(header.link.map_or(0, |_| LINK_LEN).min(payload.len())..);
-    let opened = seal.map(|seal| seal.open(&place(header.id), payload));
+    let opened = seal.map(|seal| seal.open(&associated_data(header.id), payload));
     let opened = opened.transpose().map_err(|e| e.to_string())?;
     let payload = opened.as_ref().unwrap_or(payload);
     // The checksum matches, so only a bug in the writer could make the rest invalid. It is still checked.

@@ -4,7 +4,7 @@
 //! disk, and `backlog` is a subset of them. A segment's `live` holds exactly the blocks located in it. A block that is
 //! dropped while pinned stays until its last pin is released. This module does no I/O.
 
-mod place;
+mod location;
 mod sparse;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, Weak};
 use levada_types::PartitionId;
 
 use super::format::TABLE_ROW_LEN;
-use super::segment::{Place, Segment};
+use super::segment::{BlockLocation, Segment};
 use super::{BlockId, BlockOptions, BlockRecords, BlockStats};
 use crate::log::Origin;
 use crate::space::Headroom;
@@ -36,9 +36,9 @@ struct Block {
     records: Option<BlockRecords>,
     /// Where its payloads are in the Raft log, until it is written.
     origins: Arc<[Origin]>,
-    place: Option<Place>,
+    location: Option<BlockLocation>,
     /// The locations of earlier versions of the block, retained until this one is durable.
-    older: Vec<Place>,
+    older: Vec<BlockLocation>,
     /// The value of `Index::uses` at its last use, if it is cached.
     last_use: u64,
     /// Serializes disk reads of the block. It exists only while there are readers.
@@ -53,7 +53,7 @@ pub(super) enum Found {
     Resident(BlockRecords),
     OnDisk {
         put: u64,
-        place: Place,
+        location: BlockLocation,
         /// Held while the block is read, so that concurrent readers then find it in the cache.
         turn: Arc<Mutex<()>>,
     },
@@ -130,7 +130,7 @@ impl Index {
         if let Some(mut old) = self.blocks.remove(&id) {
             self.forget_memory(&old);
             older = std::mem::take(&mut old.older);
-            older.extend(old.place);
+            older.extend(old.location);
             pins = old.pins;
             self.replaced_before = self.next_put + 1;
         }
@@ -161,14 +161,14 @@ impl Index {
     }
 
     /// Adds a block that the startup scan found on disk.
-    pub(super) fn add_found(&mut self, place: Place) {
-        let id = place.header.id;
+    pub(super) fn add_found(&mut self, location: BlockLocation) {
+        let id = location.header.id;
         let block = Block {
-            payload_bytes: place.header.content_bytes(),
+            payload_bytes: location.header.content_bytes(),
             ..Block::default()
         };
         self.insert(id, block);
-        self.set_place(id, place);
+        self.set_location(id, location);
     }
 
     fn insert(&mut self, id: BlockId, mut block: Block) -> u64 {
@@ -202,7 +202,7 @@ impl Index {
         let Some(block) = self.blocks.get_mut(&id) else {
             return false;
         };
-        let unwritten = block.place.is_none() && !block.dropped;
+        let unwritten = block.location.is_none() && !block.dropped;
         if block.pins > 0 {
             block.dropped = true;
         } else {
@@ -214,8 +214,8 @@ impl Index {
     fn remove(&mut self, id: BlockId) {
         if let Some(block) = self.blocks.remove(&id) {
             self.forget_memory(&block);
-            for place in block.older.iter().chain(&block.place) {
-                self.release_place(place);
+            for location in block.older.iter().chain(&block.location) {
+                self.release_location(location);
             }
         }
     }
@@ -223,7 +223,7 @@ impl Index {
     /// Subtracts a removed block from the memory accounting.
     fn forget_memory(&mut self, block: &Block) {
         self.backlog.remove(&block.put);
-        let counted = match block.place {
+        let counted = match block.location {
             Some(_) => self
                 .cached
                 .remove(&block.last_use)
@@ -239,8 +239,8 @@ impl Index {
     }
 
     /// Marks the bytes at a location as garbage.
-    fn release_place(&mut self, place: &Place) {
-        for (segment, key, bytes) in place.extents() {
+    fn release_location(&mut self, location: &BlockLocation) {
+        for (segment, key, bytes) in location.extents() {
             if let Some(segment) = self.segments.get_mut(&segment)
                 && segment.live.remove(&key).is_some()
             {
@@ -251,8 +251,8 @@ impl Index {
         }
     }
 
-    fn set_place(&mut self, id: BlockId, place: Place) {
-        for (segment, key, bytes) in place.extents() {
+    fn set_location(&mut self, id: BlockId, location: BlockLocation) {
+        for (segment, key, bytes) in location.extents() {
             if let Some(segment) = self.segments.get_mut(&segment) {
                 segment.live.insert(key, id);
                 segment.live_bytes += bytes;
@@ -260,7 +260,7 @@ impl Index {
             }
         }
         if let Some(block) = self.blocks.get_mut(&id) {
-            block.place = Some(place);
+            block.location = Some(location);
             block.origins = Arc::default();
         }
     }
@@ -270,15 +270,15 @@ impl Index {
         let mut old = Vec::new();
         let blocks = &mut self.blocks;
         self.replacing.retain(|id| match blocks.get_mut(id) {
-            Some(block) if block.place.is_none() => true,
+            Some(block) if block.location.is_none() => true,
             Some(block) => {
                 old.append(&mut block.older);
                 false
             }
             None => false,
         });
-        for place in &old {
-            self.release_place(place);
+        for location in &old {
+            self.release_location(location);
         }
     }
 
@@ -290,7 +290,7 @@ impl Index {
         let block = self.blocks.get(&id)?;
         match &block.records {
             Some(records) => Some(records.iter().map(|(_, record)| record.len() as u64).sum()),
-            None => Some(block.place.as_ref()?.header.record_bytes()),
+            None => Some(block.location.as_ref()?.header.record_bytes()),
         }
     }
 
@@ -344,7 +344,7 @@ impl Index {
         }
         let Some(Block {
             put,
-            place: Some(place),
+            location: Some(location),
             turn: shared,
             ..
         }) = self.blocks.get_mut(&id)
@@ -355,16 +355,16 @@ impl Index {
         *shared = Arc::downgrade(&turn);
         Found::OnDisk {
             put: *put,
-            place: place.clone(),
+            location: location.clone(),
             turn,
         }
     }
 
     /// Whether this is still the current location of its block.
-    pub(super) fn is_at(&self, place: &Place) -> bool {
-        let block = self.blocks.get(&place.header.id);
-        let current = block.and_then(|block| block.place.as_ref());
-        current.is_some_and(|current| current.header.sequence == place.header.sequence)
+    pub(super) fn is_at(&self, location: &BlockLocation) -> bool {
+        let block = self.blocks.get(&location.header.id);
+        let current = block.and_then(|block| block.location.as_ref());
+        current.is_some_and(|current| current.header.sequence == location.header.sequence)
     }
 
     /// Caches a block that was read from disk.
@@ -487,7 +487,7 @@ impl Index {
     pub(super) fn written(
         &mut self,
         written: &ToWrite,
-        place: Place,
+        location: BlockLocation,
         cache_bytes: usize,
         is_read: bool,
     ) {
@@ -496,10 +496,10 @@ impl Index {
             return;
         };
         let memory_bytes = block.memory_bytes;
-        match block.place.clone() {
+        match block.location.clone() {
             Some(old) => {
-                self.release_place(&old);
-                self.set_place(id, place);
+                self.release_location(&old);
+                self.set_location(id, location);
             }
             None => {
                 self.unwritten.remove(&put);
@@ -509,7 +509,7 @@ impl Index {
                 } else {
                     self.enter_cache(id, cache_bytes);
                 }
-                self.set_place(id, place);
+                self.set_location(id, location);
             }
         }
     }

@@ -375,22 +375,26 @@ impl BlockStore {
     /// corruption.
     fn try_read_block(&self, id: BlockId) -> Result<Option<BlockRecords>, BlockError> {
         let found = self.shared.index().find(id);
-        let (put, place, turn) = match found {
+        let (put, location, turn) = match found {
             Found::Missing => return Err(BlockError::Missing(id)),
             Found::Resident(records) => {
                 self.shared.stats.count_hit();
                 return Ok(Some(records));
             }
-            Found::OnDisk { put, place, turn } => (put, place, turn),
+            Found::OnDisk {
+                put,
+                location,
+                turn,
+            } => (put, location, turn),
         };
         let _turn = turn.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(records) = self.resident_block(id) {
             return Ok(Some(records));
         }
         let (seal, decrypted) = (self.shared.options.seal.as_deref(), &self.shared.decrypted);
-        let records = match scan::read_block(id, &place, seal, decrypted) {
+        let records = match scan::read_block(id, &location, seal, decrypted) {
             Ok(records) => records,
-            Err(_) if !self.shared.index().is_at(&place) => return Ok(None),
+            Err(_) if !self.shared.index().is_at(&location) => return Ok(None),
             Err(error) => {
                 if matches!(error, BlockError::Corrupt { .. }) {
                     self.shared.stats.count_corrupt();

@@ -13,7 +13,7 @@ use super::format::{ALIGNMENT, HEADER_LEN, Header, LINK_LEN, decode_payload};
 use super::index::Index;
 use super::linked::{self, EntryCache};
 use super::open_files::OpenFiles;
-use super::segment::{Place, Segment, SegmentFile};
+use super::segment::{BlockLocation, Segment, SegmentFile};
 use super::{BlockError, BlockId, BlockRecords};
 use crate::Work;
 use crate::seal::Seal;
@@ -50,7 +50,7 @@ struct Scanned {
     number: u64,
     file: Arc<SegmentFile>,
     size: u64,
-    places: Vec<Place>,
+    locations: Vec<BlockLocation>,
     /// Number of corrupt regions that were skipped.
     damaged: u64,
 }
@@ -68,7 +68,7 @@ pub(super) fn scan(
         Work::OnCall => segments.iter_mut().try_for_each(scan_segment)?,
     }
     let mut index = Index::default();
-    let mut places: BTreeMap<BlockId, Vec<Place>> = BTreeMap::new();
+    let mut locations: BTreeMap<BlockId, Vec<BlockLocation>> = BTreeMap::new();
     let mut damaged = 0;
     let logs = segments.iter().filter(|segment| segment.file.is_log);
     let logs: BTreeMap<_, _> = logs
@@ -76,14 +76,17 @@ pub(super) fn scan(
         .collect();
     for segment in segments {
         damaged += segment.damaged;
-        for mut place in segment.places {
-            place.linked = place
+        for mut location in segment.locations {
+            location.linked = location
                 .header
                 .link
                 .and_then(|link| logs.get(&link.file).cloned());
             // A log file is deleted once its blocks are dropped or copied.
-            if place.linked.is_some() == place.header.link.is_some() {
-                places.entry(place.header.id).or_default().push(place);
+            if location.linked.is_some() == location.header.link.is_some() {
+                locations
+                    .entry(location.header.id)
+                    .or_default()
+                    .push(location);
             }
         }
         index.add_segment(
@@ -91,9 +94,9 @@ pub(super) fn scan(
             Segment::new(segment.file, segment.size, true),
         );
     }
-    for (id, mut copies) in places {
-        copies.sort_by_key(|place| place.header.sequence);
-        let newest = copies.last().map_or(0, |place| place.header.sequence);
+    for (id, mut copies) in locations {
+        copies.sort_by_key(|location| location.header.sequence);
+        let newest = copies.last().map_or(0, |location| location.header.sequence);
         index.next_sequence = index.next_sequence.max(newest + 1);
         let intact = match copies.len() {
             0 | 1 => None,
@@ -105,9 +108,13 @@ pub(super) fn scan(
     Ok((index, damaged))
 }
 
-fn newest_intact(id: BlockId, copies: &[Place], seal: Option<&Seal>) -> io::Result<Option<usize>> {
-    for (n, place) in copies.iter().enumerate().rev() {
-        match read_block(id, place, seal, &EntryCache::default()) {
+fn newest_intact(
+    id: BlockId,
+    copies: &[BlockLocation],
+    seal: Option<&Seal>,
+) -> io::Result<Option<usize>> {
+    for (n, location) in copies.iter().enumerate().rev() {
+        match read_block(id, location, seal, &EntryCache::default()) {
             Ok(_) => return Ok(Some(n)),
             Err(error) if error.is_out_of_descriptors() => return Err(io::Error::other(error)),
             Err(_) => {}
@@ -138,7 +145,7 @@ fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scan
             number,
             size: file.with(|file| file.size())?,
             file,
-            places: Vec::new(),
+            locations: Vec::new(),
             damaged: 0,
         });
     }
@@ -170,7 +177,7 @@ fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
         let read = file.with(|file| file.read_at(&mut bytes, offset))?;
         match Header::decode(&bytes[..read], file.salt).filter(|h| fits(h, offset, size)) {
             Some(header) => {
-                segment.places.push(Place {
+                segment.locations.push(BlockLocation {
                     segment: segment.number,
                     file: file.clone(),
                     offset,
@@ -221,12 +228,12 @@ fn next_header(file: &SegmentFile, mut offset: u64, size: u64) -> io::Result<u64
 /// Reads one block and checks it.
 pub(super) fn read_block(
     id: BlockId,
-    place: &Place,
+    location: &BlockLocation,
     seal: Option<&Seal>,
     cache: &EntryCache,
 ) -> Result<BlockRecords, BlockError> {
-    let stored = read_stored(id, place, seal)?;
-    let Some(((_, file), link)) = place.linked.as_ref().zip(place.header.link) else {
+    let stored = read_stored(id, location, seal)?;
+    let Some(((_, file), link)) = location.linked.as_ref().zip(location.header.link) else {
         return Ok(stored);
     };
     let reader = linked::Reader {
@@ -251,33 +258,33 @@ pub(super) fn read_block(
 /// Like [`read_block`], but does not follow a link.
 pub(super) fn read_stored(
     id: BlockId,
-    place: &Place,
+    location: &BlockLocation,
     seal: Option<&Seal>,
 ) -> Result<BlockRecords, BlockError> {
-    let path = || place.file.path.clone();
+    let path = || location.file.path.clone();
     let corrupt = |reason| BlockError::Corrupt {
         id,
         path: path(),
         reason,
     };
-    let len = usize::try_from(place.header.payload_len)
+    let len = usize::try_from(location.header.payload_len)
         .map_err(|_| corrupt("the block length exceeds addressable memory".to_owned()))?;
-    let mut bytes = place
+    let mut bytes = location
         .file
-        .read(place.offset, HEADER_LEN + len)
+        .read(location.offset, HEADER_LEN + len)
         .map_err(|source| BlockError::Io {
             id,
             path: path(),
             source,
         })?;
 
-    if Header::decode(&bytes, place.file.salt) != Some(place.header) {
+    if Header::decode(&bytes, location.file.salt) != Some(location.header) {
         return Err(corrupt(
             "the block header on disk does not match the index".to_owned(),
         ));
     }
     let payload = bytes.split_off(HEADER_LEN);
-    decode_payload(&place.header, &payload, seal).map_err(corrupt)
+    decode_payload(&location.header, &payload, seal).map_err(corrupt)
 }
 
 #[cfg(test)]

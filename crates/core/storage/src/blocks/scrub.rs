@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::linked::EntryCache;
-use super::segment::Place;
+use super::segment::BlockLocation;
 use super::{BlockError, BlockId, BlockStore, scan};
 
 /// The files that a sequence of verifications is reading.
@@ -22,19 +22,19 @@ impl BlockStore {
     /// Reads a block's header and payload from the disk, and checks them. Succeeds for a block that is not written yet.
     /// Blocks the thread.
     pub fn verify_block(&self, id: BlockId, reader: &mut ScrubReader) -> Result<(), BlockError> {
-        let current_place = || self.shared.index().current_place(id);
-        let Some(place) = current_place() else {
+        let current_location = || self.shared.index().current_location(id);
+        let Some(location) = current_location() else {
             return match self.contains(id) {
                 true => Ok(()),
                 false => Err(BlockError::Missing(id)),
             };
         };
-        let result = self.enter_files(&place, reader).and_then(|()| {
+        let result = self.enter_files(&location, reader).and_then(|()| {
             let seal = self.shared.options.seal.as_deref();
-            scan::read_block(id, &place, seal, &reader.decrypted)
+            scan::read_block(id, &location, seal, &reader.decrypted)
         });
         // The block may have been dropped or rewritten during the read, and its old file deleted.
-        let is_current = || current_place().is_some_and(|now| now.header == place.header);
+        let is_current = || current_location().is_some_and(|now| now.header == location.header);
         match result {
             Err(error) if is_current() => Err(error),
             _ => Ok(()),
@@ -49,9 +49,13 @@ impl BlockStore {
         }
     }
 
-    fn enter_files(&self, place: &Place, reader: &mut ScrubReader) -> Result<(), BlockError> {
-        let linked = place.linked.as_ref().map(|(_, file)| &file.path);
-        let paths: Vec<_> = std::iter::once(&place.file.path).chain(linked).collect();
+    fn enter_files(
+        &self,
+        location: &BlockLocation,
+        reader: &mut ScrubReader,
+    ) -> Result<(), BlockError> {
+        let linked = location.linked.as_ref().map(|(_, file)| &file.path);
+        let paths: Vec<_> = std::iter::once(&location.file.path).chain(linked).collect();
         let left = reader.files.extract_if(.., |path| !paths.contains(&&*path));
         self.finish_scrub(ScrubReader {
             files: left.collect(),
@@ -61,7 +65,7 @@ impl BlockStore {
             if reader.files.contains(path) {
                 continue;
             }
-            let (id, path) = (place.header.id, path.clone());
+            let (id, path) = (location.header.id, path.clone());
             match self.evict(&path) {
                 Ok(()) => reader.files.push(path),
                 // An open file stays readable, but the next start would not find it.

@@ -15,7 +15,7 @@ use crate::disk::DiskFile;
 
 /// Where a block is stored on disk.
 #[derive(Clone)]
-pub(super) struct Place {
+pub(super) struct BlockLocation {
     pub(super) segment: u64,
     pub(super) file: Arc<SegmentFile>,
     pub(super) offset: u64,
@@ -24,7 +24,7 @@ pub(super) struct Place {
     pub(super) linked: Option<(u64, Arc<SegmentFile>)>,
 }
 
-impl Place {
+impl BlockLocation {
     /// The segments that the block occupies, each with the block's key in [`Segment::live`] and its size there.
     pub(super) fn extents(&self) -> impl Iterator<Item = (u64, u64, u64)> {
         let linked = self.linked.as_ref().zip(self.header.link);

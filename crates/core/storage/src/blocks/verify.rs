@@ -37,10 +37,10 @@ pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
         .collect();
     let cache = EntryCache::default();
     for id in ids {
-        let Found::OnDisk { place, .. } = index.find(id) else {
+        let Found::OnDisk { location, .. } = index.find(id) else {
             continue;
         };
-        match scan::read_block(id, &place, seal, &cache) {
+        match scan::read_block(id, &location, seal, &cache) {
             Ok(_) => {
                 verified.whole.insert(id);
             }

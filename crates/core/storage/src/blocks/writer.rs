@@ -17,7 +17,7 @@ use self::links::StoredForm;
 use super::format::encode;
 use super::index::{SyncRequest, ToWrite};
 use super::readers::Readers;
-use super::segment::{Place, Segment, SegmentFile};
+use super::segment::{BlockLocation, Segment, SegmentFile};
 use super::{Index, Shared, scan};
 use crate::disk::{DiskFile, sync_dir};
 
@@ -258,7 +258,7 @@ impl Writer {
             first
         };
         self.buffer.clear();
-        let mut places = Vec::with_capacity(blocks.len());
+        let mut locations = Vec::with_capacity(blocks.len());
         for ((sequence, block), form) in (first_sequence..).zip(blocks).zip(forms) {
             let offset = begin + self.buffer.len() as u64;
             let header = encode(
@@ -270,7 +270,7 @@ impl Writer {
                 form.link,
                 self.shared.options.seal.as_deref(),
             );
-            places.push(Place {
+            locations.push(BlockLocation {
                 segment: number,
                 file: file.clone(),
                 offset,
@@ -286,7 +286,7 @@ impl Writer {
         self.unsynced_bytes += written;
         let end = begin + written;
         let full = end >= self.shared.options.segment_bytes;
-        self.note(blocks, places, number, end, full);
+        self.note(blocks, locations, number, end, full);
         match &mut self.current {
             Some(current) if !full => current.offset = end,
             _ => self.current = None,
@@ -309,21 +309,28 @@ impl Writer {
             }
     }
 
-    fn note(&mut self, blocks: &[ToWrite], places: Vec<Place>, number: u64, end: u64, full: bool) {
+    fn note(
+        &mut self,
+        blocks: &[ToWrite],
+        locations: Vec<BlockLocation>,
+        number: u64,
+        end: u64,
+        full: bool,
+    ) {
         let stats = &self.shared.stats;
         stats.written_blocks.fetch_add(blocks.len() as u64, Relaxed);
         let bytes = self.buffer.len() as u64;
         stats.written_bytes.fetch_add(bytes, Relaxed);
         let reads = stats.hits.load(Relaxed) + stats.misses.load(Relaxed);
-        let linked: u64 = places
+        let linked: u64 = locations
             .iter()
-            .filter_map(|place| Some(u64::from(place.header.link?.bytes)))
+            .filter_map(|location| Some(u64::from(location.header.link?.bytes)))
             .sum();
         let is_read = self.readers.are_behind(bytes + linked, reads);
         let mut index = self.shared.index();
         index.extend_segment(number, end, full);
-        for (block, place) in blocks.iter().zip(places) {
-            index.written(block, place, self.shared.options.cache_bytes, is_read);
+        for (block, location) in blocks.iter().zip(locations) {
+            index.written(block, location, self.shared.options.cache_bytes, is_read);
         }
         index.publish(stats);
     }

@@ -53,14 +53,14 @@ impl From<LogEntry> for Record {
 impl Record {
     /// Encrypts the payload, binding it to its region and index.
     pub(super) fn seal(&mut self, region: u64, seal: &Seal) {
-        self.bytes = seal.seal(&place(region, self.index), &self.bytes);
+        self.bytes = seal.seal(&associated_data(region, self.index), &self.bytes);
     }
 
     /// The entry, decrypted if the log is encrypted.
     pub(super) fn open(self, region: u64, seal: Option<&Seal>) -> io::Result<LogEntry> {
         let Self { index, bytes, .. } = self;
         let bytes = match seal {
-            Some(seal) => seal.open(&place(region, index), &bytes)?,
+            Some(seal) => seal.open(&associated_data(region, index), &bytes)?,
             None => bytes,
         };
         Ok(LogEntry { index, bytes })
@@ -68,11 +68,11 @@ impl Record {
 }
 
 /// The associated data for encrypting an entry.
-fn place(region: u64, index: u64) -> [u8; 16] {
-    let mut place = [0; 16];
-    place[..8].copy_from_slice(&region.to_le_bytes());
-    place[8..].copy_from_slice(&index.to_le_bytes());
-    place
+fn associated_data(region: u64, index: u64) -> [u8; 16] {
+    let mut aad = [0; 16];
+    aad[..8].copy_from_slice(&region.to_le_bytes());
+    aad[8..].copy_from_slice(&index.to_le_bytes());
+    aad
 }
 
 impl Clear for Record {

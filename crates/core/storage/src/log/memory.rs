@@ -99,7 +99,7 @@ pub(super) struct Purged {
 
 /// Why an append is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Misplaced {
+pub(super) enum AppendError {
     #[error("Raft log entries are not consecutive at index {0}")]
     Gap(u64),
     #[error("Raft log entry {index} would leave a gap after entry {last}")]
@@ -158,7 +158,7 @@ impl Memory {
         partition: PartitionId,
         entries: &[LogEntry],
         seq: u64,
-    ) -> Result<bool, Misplaced> {
+    ) -> Result<bool, AppendError> {
         let Some(start) = entries.first().map(|e| e.index) else {
             return Ok(false);
         };
@@ -167,18 +167,18 @@ impl Memory {
             .enumerate()
             .find(|(n, e)| e.index != start + *n as u64)
         {
-            return Err(Misplaced::Gap(start + n as u64));
+            return Err(AppendError::Gap(start + n as u64));
         }
         let log = self.entry(partition);
         if start < log.first {
-            return Err(Misplaced::Purged {
+            return Err(AppendError::Purged {
                 index: start,
                 first: log.first,
             });
         }
         let overlaps = match log.bounds() {
             Some((_, last)) if start > last + 1 => {
-                return Err(Misplaced::Hole { index: start, last });
+                return Err(AppendError::Hole { index: start, last });
             }
             Some((_, last)) if start <= last => {
                 self.cut_after(partition, start - 1);

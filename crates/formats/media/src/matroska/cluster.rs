@@ -104,10 +104,10 @@ fn block(
         .and_then(|group| group.lasts_ns)
         .map(|lasts_ns| lasts_ns / laced.len().max(1) as u64)
         .or(frame_ns);
-    for (place, data) in laced.into_iter().enumerate() {
+    for (index, data) in laced.into_iter().enumerate() {
         frames.push(Frame {
             track,
-            at_ns: (place == 0).then(|| ticks * header.scale_ns as i64),
+            at_ns: (index == 0).then(|| ticks * header.scale_ns as i64),
             lasts_ns,
             is_key: group.map_or(flags & 0x80 != 0, |group| group.is_key),
             data: fragment.slice_ref(data),
@@ -148,12 +148,12 @@ fn laced(lacing: u8, content: &[u8]) -> Result<Vec<&[u8]>, Malformed> {
         }
         _ => {
             let mut size = 0_i64;
-            for place in 0..more {
+            for index in 0..more {
                 let (value, bytes) = number(content)?.ok_or(Malformed)?;
                 content = &content[bytes..];
                 let value = i64::try_from(value).map_err(|_| Malformed)?;
                 // Every size after the first is a difference from the previous one.
-                let middle = if place == 0 {
+                let middle = if index == 0 {
                     0
                 } else {
                     (1_i64 << (7 * bytes - 1)) - 1

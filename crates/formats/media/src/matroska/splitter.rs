@@ -460,7 +460,7 @@ fn frame(content: &[u8], simple: bool, tracks: &[Track]) -> Result<(Frame, usize
     } else {
         u32::from(*rest.first().ok_or(Malformed)?)
     };
-    let place = tracks
+    let track_index = tracks
         .iter()
         .position(|known| known.number == track)
         .ok_or(SplitError::UnknownTrack { track })?;
@@ -470,7 +470,7 @@ fn frame(content: &[u8], simple: bool, tracks: &[Track]) -> Result<(Frame, usize
         key: !simple || flags & 0x80 != 0,
         count: laced + 1,
     };
-    Ok((frame, place))
+    Ok((frame, track_index))
 }
 
 #[cfg(test)]

@@ -104,17 +104,17 @@ impl Clip {
         let starts: Vec<_> = (0..tables.len()).map(start_us).collect();
         let start = starts.iter().flatten().min().copied().unwrap_or(0);
         let mut listed = Vec::new();
-        for (place, track) in self.codecs.tracks.iter().enumerate() {
-            let Some(starts_us) = starts[place] else {
+        for (track_index, track) in self.codecs.tracks.iter().enumerate() {
+            let Some(starts_us) = starts[track_index] else {
                 continue;
             };
-            let samples = &self.samples[place];
+            let samples = &self.samples[track_index];
             let starts_at = (starts_us - start) * u128::from(MOVIE_SCALE) / 1_000_000;
             listed.push(Listed {
                 track,
                 starts_at: u32::try_from(starts_at).unwrap_or(u32::MAX),
                 lasts: samples.iter().map(|sample| u64::from(sample.lasts)).sum(),
-                tables: &tables[place],
+                tables: &tables[track_index],
             });
         }
         put_movie(out, &listed, false);
@@ -143,13 +143,13 @@ impl Clip {
                 u32s(out, &keys);
             });
         }
-        let (mut counts, mut places) = (Vec::new(), Vec::new());
+        let (mut counts, mut offsets) = (Vec::new(), Vec::new());
         let mut at = data_at;
         for chunk in &self.chunks {
-            for (place, (count, bytes)) in chunk.iter().enumerate() {
-                if place == track && *count > 0 {
+            for (track_index, (count, bytes)) in chunk.iter().enumerate() {
+                if track_index == track && *count > 0 {
                     counts.push(*count);
-                    places.push(u32::try_from(at).unwrap_or(u32::MAX));
+                    offsets.push(u32::try_from(at).unwrap_or(u32::MAX));
                 }
                 at += bytes;
             }
@@ -167,8 +167,8 @@ impl Clip {
             }
         });
         put_full(out, b"stco", 0, 0, |out| {
-            u32s(out, &[places.len() as u32]);
-            u32s(out, &places);
+            u32s(out, &[offsets.len() as u32]);
+            u32s(out, &offsets);
         });
     }
 }

@@ -42,13 +42,13 @@ impl Codecs {
     pub fn of(header: &Header) -> Result<Self, Unplayable> {
         let mut tracks = Vec::new();
         let (mut video, mut audio) = (false, false);
-        for (place, track) in header.tracks.iter().enumerate() {
+        for (track_index, track) in header.tracks.iter().enumerate() {
             let seen = match track.kind {
                 Kind::Video { .. } => &mut video,
                 Kind::Audio { .. } => &mut audio,
                 Kind::Other => continue,
             };
-            if !*seen && let Some(described) = describe(place, track)? {
+            if !*seen && let Some(described) = describe(track_index, track)? {
                 *seen = true;
                 tracks.push(described);
             }
@@ -88,7 +88,7 @@ impl Described {
 }
 
 /// Returns `None` if the track is not supported.
-fn describe(place: usize, track: &Track) -> Result<Option<Described>, Unplayable> {
+fn describe(track_index: usize, track: &Track) -> Result<Option<Described>, Unplayable> {
     let wrong = || Unplayable::CodecPrivate(track.number);
     let private = &track.codec_private[..];
     let describe = match track.codec.as_str() {
@@ -101,18 +101,20 @@ fn describe(place: usize, track: &Track) -> Result<Option<Described>, Unplayable
     if private.is_empty() {
         return Err(Unplayable::NoCodecPrivate(track.number));
     }
-    describe(place, track, private).map(Some).ok_or_else(wrong)
+    describe(track_index, track, private)
+        .map(Some)
+        .ok_or_else(wrong)
 }
 
-fn avc(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
+fn avc(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
     let [1, profile, compatibility, level, _, ..] = *private else {
         return None;
     };
     let codec = format!("avc1.{profile:02x}{compatibility:02x}{level:02x}");
-    picture(place, track, codec, b"avc1", b"avcC", private)
+    picture(track_index, track, codec, b"avc1", b"avcC", private)
 }
 
-fn hevc(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
+fn hevc(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
     // One byte of version; profile, compatibility, constraints, level.
     let [1, profile, a, b, c, d, constraints @ .., level] = private.get(..13)? else {
         return None;
@@ -131,11 +133,11 @@ fn hevc(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
     for byte in &constraints[..given] {
         codec += &format!(".{byte:X}");
     }
-    picture(place, track, codec, b"hvc1", b"hvcC", private)
+    picture(track_index, track, codec, b"hvc1", b"hvcC", private)
 }
 
 fn picture(
-    place: usize,
+    track_index: usize,
     track: &Track,
     codec: String,
     name: &[u8; 4],
@@ -165,7 +167,7 @@ fn picture(
         .map(|ns| ticks(ns, VIDEO_SCALE))
         .filter(|ticks| *ticks > 0);
     Some(Described {
-        track: place,
+        track: track_index,
         scale: VIDEO_SCALE,
         frame_ticks,
         picture: Some((width, height)),
@@ -174,7 +176,7 @@ fn picture(
     })
 }
 
-fn aac(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
+fn aac(track_index: usize, track: &Track, private: &[u8]) -> Option<Described> {
     let Kind::Audio { channels, .. } = track.kind else {
         return None;
     };
@@ -204,7 +206,7 @@ fn aac(place: usize, track: &Track, private: &[u8]) -> Option<Described> {
         put_full(out, b"esds", 0, 0, |out| descriptors(out, private));
     });
     Some(Described {
-        track: place,
+        track: track_index,
         scale: rate,
         frame_ticks: Some(AAC_SAMPLES),
         picture: None,

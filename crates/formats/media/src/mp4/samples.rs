@@ -51,15 +51,15 @@ pub(super) fn samples(
     decoded.sort_unstable();
     let mut samples: Vec<Sample> = Vec::with_capacity(shown.len());
     let mut data = Vec::with_capacity(shown.len());
-    for (place, frame) in of_track().enumerate() {
-        let decoded_at = decoded[place];
-        let lasts = match decoded.get(place + 1) {
+    for (index, frame) in of_track().enumerate() {
+        let decoded_at = decoded[index];
+        let lasts = match decoded.get(index + 1) {
             Some(next) => next - decoded_at,
             None => last_lasts(track, frame, samples.last()),
         };
         samples.push(Sample {
             decoded_at,
-            shown_after: i32::try_from(i128::from(shown[place]) - i128::from(decoded_at))
+            shown_after: i32::try_from(i128::from(shown[index]) - i128::from(decoded_at))
                 .unwrap_or(0),
             lasts: u32::try_from(lasts).unwrap_or(u32::MAX),
             // A fragment is held in memory, and is smaller than 4 GiB.

@@ -50,7 +50,7 @@ pub fn media_segment(codecs: &Codecs, frames: &[Frame], at_ms: u64, sequence: u3
         .sum();
     let mut out = Vec::with_capacity(data_bytes + 1024 + frames.len() * 16);
     // Each track's data offset is known only once `moof` is complete.
-    let mut places = Vec::new();
+    let mut offset_fields = Vec::new();
     put(&mut out, b"moof", |out| {
         put_full(out, b"mfhd", 0, 0, |out| u32s(out, &[sequence]));
         for (number, (samples, _)) in &tracks {
@@ -60,14 +60,14 @@ pub fn media_segment(codecs: &Codecs, frames: &[Frame], at_ms: u64, sequence: u3
                 put_full(out, b"tfdt", 1, 0, |out| {
                     out.extend_from_slice(&samples[0].decoded_at.to_be_bytes());
                 });
-                places.push(put_run(out, samples));
+                offset_fields.push(put_run(out, samples));
             });
         }
     });
     let mut data_at = out.len() + 8;
-    for (place, (_, (_, data))) in places.into_iter().zip(&tracks) {
+    for (field_at, (_, (_, data))) in offset_fields.into_iter().zip(&tracks) {
         let offset = u32::try_from(data_at).unwrap_or(u32::MAX);
-        out[place..place + 4].copy_from_slice(&offset.to_be_bytes());
+        out[field_at..field_at + 4].copy_from_slice(&offset.to_be_bytes());
         data_at += data.iter().map(Bytes::len).sum::<usize>();
     }
     put(&mut out, b"mdat", |out| {
@@ -81,10 +81,10 @@ pub fn media_segment(codecs: &Codecs, frames: &[Frame], at_ms: u64, sequence: u3
 /// Writes a track's `trun` box. Returns the position of its data offset field, which the caller fills in.
 fn put_run(out: &mut Vec<u8>, samples: &[Sample]) -> usize {
     // The flags select a data offset and, per sample, the duration, size, flags and signed composition offset.
-    let mut place = 0;
+    let mut field_at = 0;
     put_full(out, b"trun", 1, 0x0F01, |out| {
         u32s(out, &[samples.len() as u32]);
-        place = out.len();
+        field_at = out.len();
         u32s(out, &[0]);
         for sample in samples {
             let flags = if sample.is_key { KEY } else { REFERS };
@@ -99,5 +99,5 @@ fn put_run(out: &mut Vec<u8>, samples: &[Sample]) -> usize {
             );
         }
     });
-    place
+    field_at
 }

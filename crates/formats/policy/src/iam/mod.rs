@@ -16,7 +16,7 @@ mod keys;
 mod moment;
 mod parse;
 mod pattern;
-mod places;
+mod positions;
 mod principal;
 mod public;
 mod request;
@@ -28,7 +28,7 @@ pub use decision::{Considered, Decision, Mismatch, Outcome};
 pub use error::PolicyError;
 pub use keys::ConditionKey;
 use pattern::Pattern;
-pub use places::{Place, statement_places};
+pub use positions::{TextPosition, statement_positions};
 use principal::Principals;
 pub use request::{Caller, Context, RESOURCE_ALIAS, Request};
 

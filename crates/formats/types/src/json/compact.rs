@@ -74,7 +74,7 @@ mod tests {
         let values = "(JSON String, Number, Array, Object or token 'null', 'true' or 'false')";
         let unclosed =
             format!("expected close marker for Object (start marker at {source} 1, column: 1])");
-        for (text, message, place) in [
+        for (text, message, location) in [
             (
                 "{invalidjson}",
                 format!("Unexpected character ('i' (code 105)): {a_name}"),
@@ -102,7 +102,7 @@ mod tests {
             ),
         ] {
             let told = compact(text).map_err(|error| error.described(text));
-            assert_eq!(told, Err(format!("{message}\n at {source} {place}")));
+            assert_eq!(told, Err(format!("{message}\n at {source} {location}")));
         }
         for text in [
             "",

@@ -20,12 +20,12 @@ impl JsonError {
 
     /// Formats the error message, followed by the location in `text`.
     pub fn described(&self, text: &str) -> String {
-        format!("{}\n at {}", self.message, placed(text, self.at))
+        format!("{}\n at {}", self.message, redacted_location(text, self.at))
     }
 }
 
 /// `[Source: REDACTED ...; line: 1, column: 10]`, for a text that is not JSON.
-pub(super) fn placed(text: &str, at: usize) -> String {
+pub(super) fn redacted_location(text: &str, at: usize) -> String {
     let (line, column) = line_and_column(text, at);
     format!("[Source: {LEFT_OUT}; line: {line}, column: {column}]")
 }
@@ -48,8 +48,8 @@ fn line_and_column(text: &str, at: usize) -> (usize, usize) {
     let mut line = 1;
     let mut column = 1;
     let mut after_return = false;
-    for (place, found) in text.char_indices() {
-        if place >= at {
+    for (offset, found) in text.char_indices() {
+        if offset >= at {
             break;
         }
         match found {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::error::{JsonError, placed};
+use super::error::{JsonError, redacted_location};
 use super::{Open, Reader, Token};
 
 /// Jackson's description of the tokens that can start a value.
@@ -207,7 +207,7 @@ impl<'a> Reader<'a> {
 
     pub(super) fn unclosed(&self, open: Open) -> JsonError {
         let kind = if open.object { "Object" } else { "Array" };
-        let start = placed(self.text, open.start);
+        let start = redacted_location(self.text, open.start);
         JsonError::new(
             format!(
                 "Unexpected end-of-input: expected close marker for {kind} (start marker at {start})"
@@ -218,7 +218,7 @@ impl<'a> Reader<'a> {
 
     pub(super) fn mismatched(&self, open: Open, found: char, wanted: char) -> JsonError {
         let kind = if open.object { "Object" } else { "Array" };
-        let start = placed(self.text, open.start);
+        let start = redacted_location(self.text, open.start);
         JsonError::new(
             format!(
                 "Unexpected close marker '{found}': expected '{wanted}' (for {kind} starting at {start})"

@@ -58,8 +58,8 @@ impl SequenceNumber {
 }
 
 /// Writes `number` right-aligned into a zero-filled buffer, which must be long enough.
-fn put_digits(place: &mut [u8], mut number: u64) {
-    for digit in place.iter_mut().rev() {
+fn put_digits(buffer: &mut [u8], mut number: u64) {
+    for digit in buffer.iter_mut().rev() {
         if number == 0 {
             break;
         }

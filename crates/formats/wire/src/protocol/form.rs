@@ -45,12 +45,12 @@ impl Form {
                 }
                 node = match node.children.entry(segment.to_owned()) {
                     Entry::Occupied(child) => child.into_mut(),
-                    Entry::Vacant(place) => {
+                    Entry::Vacant(slot) => {
                         nodes += 1;
                         if nodes > FORM_NODES_MAX {
                             return Err(too_many());
                         }
-                        place.insert(Self::default())
+                        slot.insert(Self::default())
                     }
                 };
             }

@@ -59,7 +59,7 @@ impl<'h> Said<'h> {
     fn of(headers: &'h HeaderMap) -> Self {
         let mut said = Self::default();
         for (name, value) in headers {
-            let place = match name.as_str() {
+            let slot = match name.as_str() {
                 TIME => &mut said.amz_date,
                 "date" => &mut said.date,
                 TOKEN => &mut said.token,
@@ -67,7 +67,7 @@ impl<'h> Said<'h> {
                 BODY_HASH => &mut said.body_hash,
                 _ => continue,
             };
-            place.get_or_insert(value);
+            slot.get_or_insert(value);
         }
         said
     }

@@ -64,9 +64,9 @@ fn finding(dropped: &DroppedRecords, node: Option<&str>) -> Finding {
         dropped.last_age_ms / 60_000,
     );
     let records = if count == 1 { "record" } else { "records" };
-    let place = node.map_or_else(String::new, |node| format!(" on {node}"));
+    let location = node.map_or_else(String::new, |node| format!(" on {node}"));
     let text = format!(
-        "dropped {count} {records} of {resource}{place}, most recently {minutes} min ago: {cause}"
+        "dropped {count} {records} of {resource}{location}, most recently {minutes} min ago: {cause}"
     );
     let finding = if dropped.last_age_ms < WARNING_MS {
         Finding::warning(text)

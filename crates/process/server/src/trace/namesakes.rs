@@ -113,13 +113,13 @@ fn describe_poll(poll: &Poll, own: &Node, now_ms: u64) -> String {
             "A request of {consumer} to receive from it failed {ago} ago with {error}."
         );
     }
-    let (place, mistake) = difference(own, &Node::placeholder(&poll.resource));
+    let (location, mistake) = difference(own, &Node::placeholder(&poll.resource));
     let result = if error.is_empty() {
         String::new()
     } else {
         format!(", and got {error}")
     };
-    format!("The consumer {consumer} polled {place} {ago} ago{result}: check its {mistake}.")
+    format!("The consumer {consumer} polled {location} {ago} ago{result}: check its {mistake}.")
 }
 
 /// The mappings, pipes and delivery streams of a similarly named resource, if the resource itself has none.
@@ -131,9 +131,9 @@ fn describe_routes(graph: &Graph, own: &Node) -> Vec<String> {
     let sentences = routes.filter_map(|edge| {
         let (source, consumer) = (Node::placeholder(&edge.from), Node::placeholder(&edge.to));
         ((source.kind, &source.name) == (own.kind, &own.name)).then(|| {
-            let (place, mistake) = difference(own, &source);
+            let (location, mistake) = difference(own, &source);
             let (noun, name) = (consumer.kind.noun(), &consumer.name);
-            format!("The {noun} {name} reads {place}: check its {mistake}.")
+            format!("The {noun} {name} reads {location}: check its {mistake}.")
         })
     });
     sentences.collect()
@@ -142,15 +142,15 @@ fn describe_routes(graph: &Graph, own: &Node) -> Vec<String> {
 /// Describes the other resource, and names the setting that differs.
 fn difference(own: &Node, other: &Node) -> (String, &'static str) {
     let account = |node: &Node| Arn::parse(&node.id).map(|arn| arn.account);
-    let place = format!(
+    let location = format!(
         "the {} {} in {}",
         other.kind.noun(),
         other.name,
         other.region
     );
     match account(other).filter(|other| Some(*other) != account(own)) {
-        Some(account) => (format!("{place} of account {account}"), "access key"),
-        None if other.region != own.region => (place, "region"),
-        None => (place, "spelling of the name"),
+        Some(account) => (format!("{location} of account {account}"), "access key"),
+        None if other.region != own.region => (location, "region"),
+        None => (location, "spelling of the name"),
     }
 }

@@ -65,8 +65,12 @@ fn select(lines: &[Line]) -> BTreeSet<usize> {
     }
     let mut ranked = Vec::new();
     for ((is_requested, ..), indexes) in classes {
-        for (place, index) in indexes.iter().enumerate() {
-            ranked.push((!is_requested, place.min(indexes.len() - 1 - place), *index));
+        for (position, index) in indexes.iter().enumerate() {
+            ranked.push((
+                !is_requested,
+                position.min(indexes.len() - 1 - position),
+                *index,
+            ));
         }
     }
     ranked.sort_unstable();

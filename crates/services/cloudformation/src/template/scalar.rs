@@ -65,13 +65,13 @@ fn integer(digits: &str) -> Option<i64> {
         [b'0', ..] => (digits, 8),
         // Decimal, or base 60 as in `1:30`.
         _ => {
-            let mut places = digits.split(':');
-            let first: i64 = places.next()?.parse().ok()?;
-            return places.try_fold(first, |sum, place| {
-                let value = place
+            let mut digit_groups = digits.split(':');
+            let first: i64 = digit_groups.next()?.parse().ok()?;
+            return digit_groups.try_fold(first, |sum, digit_group| {
+                let value = digit_group
                     .parse()
                     .ok()
-                    .filter(|value| *value < 60 && place.len() <= 2)?;
+                    .filter(|value| *value < 60 && digit_group.len() <= 2)?;
                 sum.checked_mul(60)?.checked_add(value)
             });
         }

@@ -30,7 +30,7 @@ fn point(samples: Samples) -> Point {
 fn series(broker: &Broker, counted: Counted, of: &CountedOf) -> Option<Series> {
     let metric = metric(counted);
     match of {
-        CountedOf::Place(key) => {
+        CountedOf::Name(key) => {
             let mut parts = key.splitn(3, '/');
             let (account, region) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
             Some(FIREHOSE.series(account, &region, parts.next()?, metric))

@@ -138,8 +138,8 @@ pub(super) async fn write(
         };
         super::quota::admit(cx, &tables, &writes.writes).await?;
         let done = super::feeds::write_traced(cx, &tables, writes).await?;
-        for ((result, action), place) in done.results.iter().zip(&actions).zip(of_table) {
-            let Some(table) = tables.get(place) else {
+        for ((result, action), index) in done.results.iter().zip(&actions).zip(of_table) {
+            let Some(table) = tables.get(index) else {
                 continue;
             };
             refusal::of_write(table, action.as_ref(), result)?;

@@ -169,9 +169,9 @@ fn key_of(
     for (n, element) in elements.into_iter().flatten().enumerate().take(2) {
         let name = element.attribute_name.clone().unwrap_or_default();
         if element.key_type.as_deref() != Some(kinds[n]) {
-            let place = ["first", "second"][n];
+            let ordinal = ["first", "second"][n];
             return Err(DynamoDbError::validation(format!(
-                "Invalid KeySchema: The {place} KeySchemaElement is not a {} key type",
+                "Invalid KeySchema: The {ordinal} KeySchemaElement is not a {} key type",
                 kinds[n]
             )));
         }

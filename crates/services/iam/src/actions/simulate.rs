@@ -287,7 +287,7 @@ impl Simulation {
         let matches = |statement: &iam::Considered| {
             statement.mismatch.is_none() && statement.denies == denies
         };
-        let position = |at: iam::Place| shapes::Position {
+        let position = |at: iam::TextPosition| shapes::Position {
             line: Some(at.line.into()),
             column: Some(at.column.into()),
         };
@@ -297,7 +297,7 @@ impl Simulation {
             if !statements.iter().any(matches) {
                 continue;
             }
-            let spans = iam::statement_places(&source.document);
+            let spans = iam::statement_positions(&source.document);
             for (statement, (start, end)) in statements.iter().zip(spans) {
                 matched.extend(matches(statement).then(|| shapes::Statement {
                     source_policy_id: Some(source.id.clone()),

@@ -105,8 +105,8 @@ pub(super) async fn register(
         must_be_active(stream)?;
         let mut row = stream.row.clone();
         let (of, account) = (&stream.row.name, stream.account);
-        let place = row.consumers.binary_search_by(|c| c.name.cmp(&name));
-        let Err(place) = place else {
+        let position = row.consumers.binary_search_by(|c| c.name.cmp(&name));
+        let Err(position) = position else {
             return Err(KinesisError::new(
                 KinesisErrorKind::ResourceInUse,
                 format!("Consumer {name} under stream {of} already exists for account {account}."),
@@ -125,7 +125,7 @@ pub(super) async fn register(
             tags: tags.clone(),
             ..ConsumerRow::default()
         };
-        row.consumers.insert(place, consumer);
+        row.consumers.insert(position, consumer);
         Ok(row.into())
     };
     let (_, after) = cx.change(&reference_of(&request)?, &edit).await?;

@@ -96,7 +96,7 @@ fn check_named(
     let used = KeyUse {
         key,
         service: "kinesis",
-        place: (stream.account, &stream.region),
+        owner: (stream.account, &stream.region),
         context: ("aws:kinesis:arn", &arn_of(stream).to_string()),
         operations,
     };

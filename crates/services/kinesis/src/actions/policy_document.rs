@@ -82,9 +82,9 @@ fn read(text: &str, arn: &str, attached: Attached) -> Result<String, String> {
     let statements: Vec<Statement<'_>> = read.collect::<Result<_, _>>()?;
     // AWS reports only the position of the first syntax error. This message is Levada's.
     Policy::parse(text).map_err(|why| format!("Syntax error: {why}"))?;
-    for (statement, place) in statements.iter().zip(places(text)) {
+    for (statement, offset) in statements.iter().zip(statement_offsets(text)) {
         check(statement, arn, attached).map_err(|why| {
-            let (line, column) = line_and_column(text, place);
+            let (line, column) = line_and_column(text, offset);
             format!(
                 "Resource policy contains invalid statement at line {line}, column {column}: {why}"
             )
@@ -217,8 +217,8 @@ fn check(statement: &Statement<'_>, arn: &str, attached: Attached) -> Result<(),
 
 /// The byte offset that AWS reports for each statement: after the list's opening bracket, or after the previous
 /// statement. `text` must be a valid policy.
-fn places(text: &str) -> Vec<usize> {
-    let mut places = Vec::new();
+fn statement_offsets(text: &str) -> Vec<usize> {
+    let mut offsets = Vec::new();
     let (mut depth, mut in_text, mut escaped) = (0, false, false);
     // The last string at the document's top level; inside the list of statements, its depth.
     let (mut name_from, mut name, mut list) = (0, "", None);
@@ -242,14 +242,14 @@ fn places(text: &str) -> Vec<usize> {
             b'{' | b'[' => {
                 depth += 1;
                 if depth == 2 && name == "Statement" {
-                    places.push(at + 1);
+                    offsets.push(at + 1);
                     list = (byte == b'[').then_some(depth);
                 }
             }
             b'}' | b']' => {
                 depth -= 1;
                 if list == Some(depth) {
-                    places.push(at + 1);
+                    offsets.push(at + 1);
                 }
                 if depth < 2 {
                     list = None;
@@ -258,7 +258,7 @@ fn places(text: &str) -> Vec<usize> {
             _ => {}
         }
     }
-    places
+    offsets
 }
 
 /// Line and column of a byte offset, both counted from 1.

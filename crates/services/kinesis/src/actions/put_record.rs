@@ -5,7 +5,7 @@ use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::{Context, end_dry_run};
-use super::placing::{Placing, record_bytes_max};
+use super::shard_selection::{ShardSelector, record_bytes_max};
 use super::{encryption, refusal, shards, trace};
 use crate::codec::{KinesisError, PutRecordRequest, PutRecordResponse, SequenceNumber};
 
@@ -24,11 +24,11 @@ pub(super) async fn call(
         ))
         .into());
     }
-    let mut placing = Placing::on(&stream);
-    request.check_for(record_bytes_max(&stream), placing.needs_key())?;
+    let mut selector = ShardSelector::new(&stream);
+    request.check_for(record_bytes_max(&stream), selector.needs_key())?;
     let explicit = request.hash_key()?;
     let data = request.data.take().unwrap_or_default().0;
-    let record = placing.place(&stream, request.partition_key.take(), explicit, data);
+    let record = selector.assign(&stream, request.partition_key.take(), explicit, data);
     end_dry_run(cx, request.dry_run)?;
     cx.host
         .quotas

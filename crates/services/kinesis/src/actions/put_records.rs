@@ -4,8 +4,8 @@ use levada_broker::{Counted, Put};
 use levada_host::Failure;
 
 use super::context::{Context, end_dry_run};
-use super::placing::{Placing, record_bytes_max};
 use super::put_record::throttled;
+use super::shard_selection::{ShardSelector, record_bytes_max};
 use super::{encryption, refusal, shards, trace};
 use crate::codec::{
     KinesisError, KinesisErrorKind, PutRecordsRequest, PutRecordsResponse, PutRecordsResultEntry,
@@ -17,14 +17,14 @@ pub(super) async fn call(
 ) -> Result<PutRecordsResponse, Failure> {
     let stream = cx.stream(&request).await?;
     encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_PUT)?;
-    let mut placing = Placing::on(&stream);
-    request.check_for(record_bytes_max(&stream), placing.needs_key())?;
+    let mut selector = ShardSelector::new(&stream);
+    request.check_for(record_bytes_max(&stream), selector.needs_key())?;
     let entries = request.records.take().unwrap_or_default();
     let mut records = Vec::with_capacity(entries.len());
     for mut entry in entries {
         let explicit = entry.hash_key()?;
         let data = entry.data.take().unwrap_or_default().0;
-        records.push(placing.place(&stream, entry.partition_key.take(), explicit, data));
+        records.push(selector.assign(&stream, entry.partition_key.take(), explicit, data));
     }
     end_dry_run(cx, request.dry_run)?;
     let bytes = records.iter().map(|record| record.data.len()).sum();

@@ -293,9 +293,9 @@ async fn change_in(
         .collect();
     let handles = entries.into_iter().map(|entry| entry.receipt_handle);
     let batch = Entries::of(cx, &queue, letters, handles);
-    let changes = batch.receipts.iter().zip(&batch.places);
+    let changes = batch.receipts.iter().zip(&batch.handle_indexes);
     let changes: Vec<(StreamReceipt, u64)> = changes
-        .map(|(receipt, place)| (*receipt, timeouts[*place] * 1_000))
+        .map(|(receipt, index)| (*receipt, timeouts[*index] * 1_000))
         .collect();
     let results = cx
         .broker
@@ -315,7 +315,7 @@ struct Entries {
     handles: Vec<String>,
     receipts: Vec<StreamReceipt>,
     /// The index in `handles` of each receipt.
-    places: Vec<usize>,
+    handle_indexes: Vec<usize>,
 }
 
 impl Entries {
@@ -329,12 +329,12 @@ impl Entries {
         let mut entries = Self {
             handles: Vec::new(),
             receipts: Vec::new(),
-            places: Vec::new(),
+            handle_indexes: Vec::new(),
         };
         for handle in handles {
             let handle = handle.unwrap_or_default();
             if let Some(receipt) = receipt_of(&seal, queue, letters, &handle) {
-                entries.places.push(entries.handles.len());
+                entries.handle_indexes.push(entries.handles.len());
                 entries.receipts.push(receipt);
             }
             entries.handles.push(handle);
@@ -350,8 +350,8 @@ impl Entries {
         let invalid = "The receipt handle is not valid for this queue and operation.";
         let mut outcomes: Vec<Result<(), KinesisError>> =
             vec![Err(KinesisError::invalid_argument(invalid)); self.handles.len()];
-        for (place, result) in self.places.iter().zip(results) {
-            outcomes[*place] = result;
+        for (index, result) in self.handle_indexes.iter().zip(results) {
+            outcomes[*index] = result;
         }
         let mut answer = QueueRecordsBatchResponse::default();
         for (receipt_handle, result) in self.handles.into_iter().zip(outcomes) {

@@ -170,7 +170,7 @@ impl<'a> Call<'a> {
         let key_use = KeyUse {
             key,
             service: "logs",
-            place: (self.caller.account, &self.caller.region),
+            owner: (self.caller.account, &self.caller.region),
             context: ("aws:logs:arn", &self.group_arn(group)),
             operations,
         };

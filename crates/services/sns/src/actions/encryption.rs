@@ -34,7 +34,7 @@ pub(super) fn check_key(cx: &Context<'_>, topic: &Topic) -> Result<(), SnsError>
     let used = KeyUse {
         key,
         service: "sns",
-        place: (topic.account, &topic.region),
+        owner: (topic.account, &topic.region),
         context: ("aws:sns:topicArn", &topic.arn()),
         operations: &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt],
     };

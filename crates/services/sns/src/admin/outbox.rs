@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::deliver::OUTBOX_KEPT;
-use crate::outbox_store::{OutboxStore, outbox_place};
+use crate::outbox_store::{OutboxStore, cursor_at};
 use levada_host::admin::{PAGE, ViewError};
 
 /// The name prefix of the outbox views.
@@ -49,14 +49,14 @@ fn oldest_ms(broker: &Broker) -> u64 {
 
 /// A page of entries without their texts, the oldest first.
 async fn list(broker: &Broker, request: &Request) -> Result<EntryList, ViewError> {
-    let since = outbox_place(request.since_ms.unwrap_or(0).max(oldest_ms(broker)));
+    let since = cursor_at(request.since_ms.unwrap_or(0).max(oldest_ms(broker)));
     let after = request.after.clone().unwrap_or_default().max(since);
     let lines = OutboxStore(broker).lines(&after, PAGE).await?;
     let entries = lines.iter().map(|line| read(&line.about));
     Ok(EntryList {
         at_ms: broker.now_ms(),
         entries: entries.collect::<Result<_, _>>()?,
-        after: lines.last().map(|line| line.place.clone()),
+        after: lines.last().map(|line| line.cursor.clone()),
     })
 }
 

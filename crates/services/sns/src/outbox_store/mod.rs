@@ -43,7 +43,7 @@ pub(crate) struct OutboxEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OutboxLine {
     /// The entry's sort key. The next page starts after it.
-    pub(crate) place: String,
+    pub(crate) cursor: String,
     /// The entry's summary.
     pub(crate) about: Bytes,
 }
@@ -54,7 +54,7 @@ pub(crate) fn outbox_id(id: u64) -> String {
 }
 
 /// The cursor that precedes every entry added at `at_ms` or later.
-pub(crate) fn outbox_place(at_ms: u64) -> String {
+pub(crate) fn cursor_at(at_ms: u64) -> String {
     format!("{at_ms:015}")
 }
 
@@ -71,7 +71,7 @@ struct LineName {
 
 impl LineName {
     fn written(&self) -> String {
-        format!("{}/{}/{}", outbox_place(self.at_ms), self.id, self.pieces)
+        format!("{}/{}/{}", cursor_at(self.at_ms), self.id, self.pieces)
     }
 
     fn read(name: &str) -> Option<Self> {
@@ -134,7 +134,7 @@ impl OutboxStore<'_> {
         let lines = table.page(LINES, Some(after), max).await?;
         let lines = lines
             .into_iter()
-            .map(|(place, about)| OutboxLine { place, about });
+            .map(|(cursor, about)| OutboxLine { cursor, about });
         Ok(lines.collect())
     }
 
@@ -145,7 +145,7 @@ impl OutboxStore<'_> {
             return Ok(None);
         };
         let last = table.last(LINES).await?;
-        Ok(last.map(|(place, about)| OutboxLine { place, about }))
+        Ok(last.map(|(cursor, about)| OutboxLine { cursor, about }))
     }
 
     /// Reads an entry's summary and text.

@@ -19,11 +19,11 @@ fn entry(id: u64, at_ms: u64, text: Vec<u8>) -> OutboxEntry {
 }
 
 async fn lines(store: &OutboxStore<'_>) -> Vec<String> {
-    let (mut all, mut after) = (Vec::new(), outbox_place(0));
+    let (mut all, mut after) = (Vec::new(), cursor_at(0));
     loop {
         let page = store.lines(&after, 7).await.expect("a leader");
         let Some(last) = page.last() else { return all };
-        after.clone_from(&last.place);
+        after.clone_from(&last.cursor);
         let said = page.iter().map(|line| String::from_utf8_lossy(&line.about));
         all.extend(said.map(String::from));
     }
@@ -104,7 +104,7 @@ fn summary_keys_sort_by_arrival_time() {
     };
     let (early, late) = (name(999, 9), name(1_766_000_000_000, 1));
     assert!(early < late);
-    assert!(outbox_place(999) < early && early < outbox_place(1_000));
+    assert!(cursor_at(999) < early && early < cursor_at(1_000));
     let read = LineName::read(&late).unwrap();
     assert_eq!((read.at_ms, read.pieces), (1_766_000_000_000, 2));
     assert_eq!(read.id, outbox_id(1));

@@ -108,13 +108,13 @@ const UCS2_SEGMENT_LEN: usize = 67;
 impl Segments {
     /// The segments of a text.
     pub fn of(text: &str) -> Self {
-        let place = |c: char| {
+        let width = |c: char| {
             let is_extended = GSM_EXTENDED.contains(c);
             (is_extended || GSM.contains(c)).then_some(1 + usize::from(is_extended))
         };
-        let places: Option<Vec<usize>> = text.chars().map(place).collect();
-        if let Some(places) = places {
-            return Self::fill(SmsEncoding::Gsm, &places, GSM_SINGLE_LEN, GSM_SEGMENT_LEN);
+        let widths: Option<Vec<usize>> = text.chars().map(width).collect();
+        if let Some(widths) = widths {
+            return Self::fill(SmsEncoding::Gsm, &widths, GSM_SINGLE_LEN, GSM_SEGMENT_LEN);
         }
         let units: Vec<usize> = text.chars().map(char::len_utf16).collect();
         Self::fill(SmsEncoding::Ucs2, &units, UCS2_SINGLE_LEN, UCS2_SEGMENT_LEN)
@@ -123,21 +123,21 @@ impl Segments {
     /// Counts segments without splitting a character.
     fn fill(
         encoding: SmsEncoding,
-        places: &[usize],
+        widths: &[usize],
         single_len: usize,
         segment_len: usize,
     ) -> Self {
-        let sum: usize = places.iter().sum();
+        let sum: usize = widths.iter().sum();
         if sum <= single_len {
             return Self { encoding, count: 1 };
         }
         let (mut count, mut used) = (1, 0);
-        for place in places {
-            if used + place > segment_len {
+        for width in widths {
+            if used + width > segment_len {
                 count += 1;
                 used = 0;
             }
-            used += place;
+            used += width;
         }
         Self { encoding, count }
     }

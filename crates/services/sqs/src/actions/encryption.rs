@@ -59,7 +59,7 @@ pub(crate) fn check_key(
     let used = KeyUse {
         key,
         service: "sqs",
-        place: (queue.account, &queue.region),
+        owner: (queue.account, &queue.region),
         context: ("aws:sqs:arn", &queue.arn),
         operations,
     };

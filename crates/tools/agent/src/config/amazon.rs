@@ -151,8 +151,8 @@ fn read_flow(mut flow: Keys, notes: &mut Vec<String>) -> Result<WrittenFlow, Str
     };
     let mut conversions = Vec::new();
     for option in flow.list("dataProcessingOptions")? {
-        let place = format!("{}: dataProcessingOptions", flow.place);
-        let mut option = Keys::of(option, &place)?;
+        let context = format!("{}: dataProcessingOptions", flow.context);
+        let mut option = Keys::of(option, &context)?;
         conversions.push(read_option(&mut option)?);
         option.note_unknown(notes);
     }
@@ -206,7 +206,7 @@ fn read_option(option: &mut Keys) -> Result<Conversion, String> {
         }
         other => return Err(option.unsupported("optionName", other)),
     };
-    made.map_err(|why| format!("{} {name}: {why}", option.place))
+    made.map_err(|why| format!("{} {name}: {why}", option.context))
 }
 
 /// In an `agent.json` the delimiter is a regular expression. Only plain text and escaped characters are supported.
@@ -236,18 +236,18 @@ fn region_of(endpoint: &str) -> Option<String> {
 
 /// The members of an object. Each is removed when it is read, so that unknown ones are left.
 struct Keys {
-    place: String,
+    context: String,
     members: Map<String, Value>,
 }
 
 impl Keys {
-    fn of(value: Value, place: &str) -> Result<Self, String> {
+    fn of(value: Value, context: &str) -> Result<Self, String> {
         match value {
             Value::Object(members) => Ok(Self {
-                place: place.to_owned(),
+                context: context.to_owned(),
                 members,
             }),
-            _ => Err(format!("{place} must be a JSON object")),
+            _ => Err(format!("{context} must be a JSON object")),
         }
     }
 
@@ -293,16 +293,16 @@ impl Keys {
     }
 
     fn unsupported(&self, key: &str, value: &str) -> String {
-        format!("{}: unsupported value for {key}: {value}", self.place)
+        format!("{}: unsupported value for {key}: {value}", self.context)
     }
 
     /// Adds a note for each unknown key.
     fn note_unknown(self, notes: &mut Vec<String>) {
-        let place = &self.place;
+        let context = &self.context;
         notes.extend(
             self.members
                 .keys()
-                .map(|key| format!("{place}: {key} is not supported and is ignored")),
+                .map(|key| format!("{context}: {key} is not supported and is ignored")),
         );
     }
 }

@@ -42,7 +42,7 @@ struct Outage {
 /// The rejected records of a request.
 struct Refused {
     /// Their indexes in the call.
-    places: Vec<usize>,
+    indexes: Vec<usize>,
     /// The first reason.
     why: String,
     /// Whether throttling caused the rejection.
@@ -106,11 +106,11 @@ impl Sender {
                     return true;
                 }
                 Ok(Some(refused)) => {
-                    let is_left = |place: &usize| refused.places.contains(place);
+                    let is_left = |index: &usize| refused.indexes.contains(index);
                     let (left, done): (Vec<_>, Vec<_>) = records
                         .into_iter()
                         .enumerate()
-                        .partition(|(place, _)| is_left(place));
+                        .partition(|(index, _)| is_left(index));
                     let done: Vec<&Record> = done.into_iter().map(|(_, record)| record).collect();
                     records = left.into_iter().map(|(_, record)| record).collect();
                     if !done.is_empty() {

@@ -61,8 +61,8 @@ pub(super) async fn send(
     url: &str,
     records: &[&Record],
 ) -> Result<Option<Refused>, Error> {
-    let entries = records.iter().enumerate().map(|(place, record)| Entry {
-        id: place.to_string(),
+    let entries = records.iter().enumerate().map(|(index, record)| Entry {
+        id: index.to_string(),
         message_body: body(&record.data),
         message_group_id: record.key.as_deref(),
         message_deduplication_id: record.deduplication_id.as_deref(),
@@ -83,10 +83,10 @@ pub(super) async fn send(
         .filter_map(|entry| entry["Id"].as_str()?.parse().ok())
         .collect();
     // A record that the response does not list as successful was rejected.
-    let places: Vec<usize> = (0..records.len())
-        .filter(|place| !accepted.contains(place))
+    let indexes: Vec<usize> = (0..records.len())
+        .filter(|index| !accepted.contains(index))
         .collect();
-    if places.is_empty() {
+    if indexes.is_empty() {
         return Ok(None);
     }
     let first = entries("Failed").first();
@@ -96,13 +96,13 @@ pub(super) async fn send(
     Ok(Some(Refused {
         why: format!(
             "SendMessageBatch rejected {} of {} messages: {code}: {}",
-            places.len(),
+            indexes.len(),
             records.len(),
             shortened(said("Message"))
         ),
         is_throttled: !code.is_empty()
             && codes.all(|code| code.contains("Throttl") || code == "OverLimit"),
-        places,
+        indexes,
     }))
 }
 

@@ -98,26 +98,26 @@ fn refused(
         return Err(response.unexpected());
     }
     let refused = results.iter().enumerate();
-    let mut refused = refused.filter_map(|(place, result)| {
+    let mut refused = refused.filter_map(|(index, result)| {
         let code = result["ErrorCode"].as_str()?;
-        Some((place, code, result["ErrorMessage"].as_str().unwrap_or("")))
+        Some((index, code, result["ErrorMessage"].as_str().unwrap_or("")))
     });
     let Some((first, code, message)) = refused.next() else {
         return Ok(None);
     };
-    let mut places = vec![first];
+    let mut indexes = vec![first];
     let mut is_throttled = code == THROTTLED;
-    for (place, code, _) in refused {
-        places.push(place);
+    for (index, code, _) in refused {
+        indexes.push(index);
         is_throttled &= code == THROTTLED;
     }
     Ok(Some(Refused {
         why: format!(
             "{action} rejected {} of {count} records: {code}: {}",
-            places.len(),
+            indexes.len(),
             shortened(message)
         ),
-        places,
+        indexes,
         is_throttled,
     }))
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::components::{age, figure, freshness, pager, refused};
 use super::find;
-use super::queue::{place, times};
+use super::queue::{position_segment, times};
 use super::queues::growth;
 use crate::documents::Refusal;
 use crate::layout::{Page, copied, empty, token};
@@ -325,7 +325,7 @@ fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Messa
                 @let sent = message.sent_at_ms;
                 tr data-row id=(format!("m-{id}")) {
                     @if view.may_change { td.choose { input type="checkbox" name="id" value=(selector) checked[selected.contains(&selector)] aria-label=(format!("Select {}", words::beginning(body, 40))); } }
-                    td.name { a.body href=(view.link(&["queues", queue, "messages", &place(message)], &[])) {
+                    td.name { a.body href=(view.link(&["queues", queue, "messages", &position_segment(message)], &[])) {
                         (crate::widgets::payload::preview(body, BODY_CHARS_MAX))
                     } }
                     td.number data-label="Sent" { @match sent { Some(at) => { (words::age(view.now_ms.saturating_sub(at))) " ago" } None => { "?" } } }

@@ -6,7 +6,7 @@ use levada_admin_model::queues::{Message, Peek};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::queue::{place, state, times};
+use super::queue::{position_segment, state, times};
 use super::trace;
 use crate::documents::Refusal;
 use crate::indent::{indented, is_json};
@@ -36,7 +36,7 @@ async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, Refusal
         json!({ "name": queue, "after": at, "count": 1, "partition": partition, "state": "all" });
     let peeked = view.ask::<Peek>("queues/peek", question).await?;
     let message = peeked.messages.into_iter().next().ok_or_else(gone)?;
-    if place(&message) == at {
+    if position_segment(&message) == at {
         Ok(message)
     } else {
         Err(gone())

@@ -126,7 +126,7 @@ pub(crate) fn table<'m>(
                         @let sent = message.sent_at_ms.map(|at| at_ms.saturating_sub(at));
                         tr data-row {
                             td.name {
-                                a.body href=(view.link(&["queues", queue, "messages", &place(message)], &[])) {
+                                a.body href=(view.link(&["queues", queue, "messages", &position_segment(message)], &[])) {
                                     @if let Some(error) = message.error.as_deref() { span.refused { (error) } }
                                     @else { (payload::preview(message.body.as_deref().unwrap_or_default(), BODY_CHARS_MAX)) }
                                 }
@@ -163,7 +163,7 @@ pub(crate) fn times(count: u64) -> String {
 }
 
 /// A message's position, as it appears in its URL.
-pub(crate) fn place(message: &Message) -> String {
+pub(crate) fn position_segment(message: &Message) -> String {
     format!("{}:{}", message.partition, message.position)
 }
 

@@ -166,7 +166,7 @@ async fn records(
     from: &str,
 ) -> Result<RecordsResponse, Refusal> {
     let mut request = json!({ "StreamName": stream, "ShardId": shard });
-    let place = place(from, view.now_ms).ok_or_else(|| Refusal {
+    let place = iterator_request(from, view.now_ms).ok_or_else(|| Refusal {
         status: 400,
         why: format!("invalid starting position {from:?}: enter start, a time ago such as 15m, 2h or 1d, or a sequence number"),
     })?;
@@ -182,7 +182,7 @@ async fn records(
 }
 
 /// Converts the entered position to the parameters of `GetShardIterator`.
-fn place(from: &str, now_ms: u64) -> Option<Value> {
+fn iterator_request(from: &str, now_ms: u64) -> Option<Value> {
     let from = from.trim().trim_end_matches("ago").trim_end();
     if from == "start" {
         return Some(json!({ "ShardIteratorType": "TRIM_HORIZON" }));
@@ -246,7 +246,7 @@ mod tests {
     #[test]
     fn entered_position_is_parsed() {
         let kind = |from| {
-            place(from, 7_200_000).map(|place| {
+            iterator_request(from, 7_200_000).map(|place| {
                 (
                     words::text(&place["ShardIteratorType"]),
                     place["Timestamp"].as_u64(),

@@ -12,7 +12,7 @@ use crate::limits::ROWS_MAX;
 pub(super) struct Rows {
     rows: VecDeque<Option<Vec<Value>>>,
     /// The positions of rows by their values, counted from the first row ever received.
-    places: HashMap<String, Vec<u64>>,
+    positions: HashMap<String, Vec<u64>>,
     /// The number of rows evicted from the front.
     dropped: u64,
     /// The position of the row that the next update replaces.
@@ -25,30 +25,33 @@ impl Rows {
         let key = Value::from(row.fields.clone()).to_string();
         match row.change {
             Change::UpdateBefore | Change::Delete => {
-                let place = self.places.get_mut(&key).and_then(Vec::pop);
-                if self.places.get(&key).is_some_and(Vec::is_empty) {
-                    self.places.remove(&key);
+                let position = self.positions.get_mut(&key).and_then(Vec::pop);
+                if self.positions.get(&key).is_some_and(Vec::is_empty) {
+                    self.positions.remove(&key);
                 }
-                if let Some(place) = place {
-                    self.put(place, None);
+                if let Some(position) = position {
+                    self.put(position, None);
                 }
-                self.open = place.filter(|_| row.change == Change::UpdateBefore);
+                self.open = position.filter(|_| row.change == Change::UpdateBefore);
             }
             Change::Insert | Change::UpdateAfter => {
-                let place = self.open.take().filter(|place| *place >= self.dropped);
-                let place = place.unwrap_or_else(|| {
+                let position = self
+                    .open
+                    .take()
+                    .filter(|position| *position >= self.dropped);
+                let position = position.unwrap_or_else(|| {
                     self.rows.push_back(None);
                     self.dropped + self.rows.len() as u64 - 1
                 });
-                self.put(place, Some(row.fields));
-                self.places.entry(key).or_default().push(place);
+                self.put(position, Some(row.fields));
+                self.positions.entry(key).or_default().push(position);
                 self.shorten();
             }
         }
     }
 
-    fn put(&mut self, place: u64, row: Option<Vec<Value>>) {
-        let at = place
+    fn put(&mut self, position: u64, row: Option<Vec<Value>>) {
+        let at = position
             .checked_sub(self.dropped)
             .and_then(|at| usize::try_from(at).ok());
         if let Some(known) = at.and_then(|at| self.rows.get_mut(at)) {
@@ -61,10 +64,10 @@ impl Rows {
             let gone = self.rows.pop_front().flatten();
             if let Some(fields) = gone {
                 let key = Value::from(fields).to_string();
-                if let Some(places) = self.places.get_mut(&key) {
-                    places.retain(|place| *place != self.dropped);
-                    if places.is_empty() {
-                        self.places.remove(&key);
+                if let Some(positions) = self.positions.get_mut(&key) {
+                    positions.retain(|position| *position != self.dropped);
+                    if positions.is_empty() {
+                        self.positions.remove(&key);
                     }
                 }
             }
@@ -114,7 +117,7 @@ mod tests {
             rows.apply(row(Change::Insert, json!([n])));
         }
         assert_eq!(
-            (rows.iter().count(), rows.places.len()),
+            (rows.iter().count(), rows.positions.len()),
             (ROWS_MAX, ROWS_MAX)
         );
         rows.apply(row(Change::UpdateBefore, json!([3])));

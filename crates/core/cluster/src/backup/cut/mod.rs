@@ -129,7 +129,7 @@ pub(super) fn partition_count(cluster: &Cluster) -> usize {
     let router = &cluster.router;
     let placed = router.catalog().read(|catalog| {
         catalog
-            .all_placed()
+            .placements()
             .map(|row| row.partition as usize + 1)
             .max()
     });

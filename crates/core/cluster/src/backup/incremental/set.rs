@@ -95,7 +95,7 @@ pub(super) struct Set<'a>(pub(super) &'a dyn Store);
 
 impl Set<'_> {
     pub(super) fn path(self, name: &str) -> PathBuf {
-        self.0.place().join(name)
+        self.0.location().join(name)
     }
 
     pub(super) fn damaged(self, name: &str, reason: &str) -> BackupError {
@@ -103,7 +103,7 @@ impl Set<'_> {
     }
 
     pub(super) fn incompatible(self, reason: &str) -> BackupError {
-        BackupError::Incompatible(format!("{} {reason}", self.0.place().display()))
+        BackupError::Incompatible(format!("{} {reason}", self.0.location().display()))
     }
 
     pub(super) fn read_error(self, name: &str, error: io::Error) -> BackupError {
@@ -116,7 +116,7 @@ impl Set<'_> {
     fn list(self, folder: &str) -> Result<BTreeMap<String, u64>, BackupError> {
         self.0
             .list(folder)
-            .map_err(BackupError::io(&self.0.place()))
+            .map_err(BackupError::io(&self.0.location()))
     }
 
     fn read(self, name: &str) -> Result<Vec<u8>, BackupError> {

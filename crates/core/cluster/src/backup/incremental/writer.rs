@@ -136,10 +136,10 @@ impl Writer {
                 }
             }
         }
-        let place = cx.store.place();
+        let location = cx.store.location();
         Err(BackupError::Failed(format!(
             "failed to back up to {}: {reason}",
-            place.display()
+            location.display()
         )))
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Ask, Changed, Claim, Got, Message, Place, Settings, Turns, change, counts, ended, expiry,
-    next_change,
+    Ask, Changed, Claim, DeliveryRank, Got, Message, Settings, Turns, change, counts, ended,
+    expiry, next_change,
 };
 
 /// Five minutes.
@@ -39,7 +39,7 @@ pub(crate) struct Fifo {
     attempts: Vec<Attempt>,
     turns: Turns,
     /// The ranks of the groups that were served and are free again.
-    places: BTreeMap<String, Place>,
+    ranks: BTreeMap<String, DeliveryRank>,
 }
 
 impl Fifo {
@@ -51,7 +51,7 @@ impl Fifo {
             used: Vec::new(),
             attempts: Vec::new(),
             turns: Turns::default(),
-            places: BTreeMap::new(),
+            ranks: BTreeMap::new(),
         }
     }
 
@@ -91,7 +91,7 @@ impl Fifo {
     fn add(&mut self, at: u64, id: [u8; 16], group: &str) -> u64 {
         self.last_position += 1;
         if self.messages.iter().all(|m| m.group != group) {
-            self.places.remove(group);
+            self.ranks.remove(group);
         }
         self.messages.push(Message {
             position: self.last_position,
@@ -102,7 +102,7 @@ impl Fifo {
             receive_count: 0,
             first_received_at: 0,
             claim: None,
-            place: (self.last_position, 0),
+            rank: (self.last_position, 0),
         });
         self.last_position
     }
@@ -153,10 +153,10 @@ impl Fifo {
             self.messages[index].claim = None;
         }
         if !was_free && self.is_free(&group) {
-            let place = self.turns.next(self.last_position);
-            match place.filter(|_| !is_used_up) {
-                Some(place) => self.places.insert(group, place),
-                None => self.places.remove(&group),
+            let rank = self.turns.next(self.last_position);
+            match rank.filter(|_| !is_used_up) {
+                Some(rank) => self.ranks.insert(group, rank),
+                None => self.ranks.remove(&group),
             };
         }
     }
@@ -178,8 +178,8 @@ impl Fifo {
         };
         let candidates = self.messages.iter().enumerate();
         let candidates = candidates.filter(|(_, m)| may_be_next(m));
-        let place = |m: &Message| self.places.get(&m.group).copied().unwrap_or(m.place);
-        Some(candidates.min_by_key(|(_, m)| place(m))?.0)
+        let rank = |m: &Message| self.ranks.get(&m.group).copied().unwrap_or(m.rank);
+        Some(candidates.min_by_key(|(_, m)| rank(m))?.0)
     }
 
     pub(crate) fn receive(&mut self, at: u64, ask: Ask) -> Got {
@@ -321,7 +321,7 @@ impl Fifo {
 
     pub(crate) fn purge(&mut self) {
         self.messages.clear();
-        self.places.clear();
+        self.ranks.clear();
         self.used.clear();
     }
 

@@ -44,11 +44,11 @@ pub(crate) struct Message {
     pub(crate) first_received_at: u64,
     pub(crate) claim: Option<Claim>,
     /// Standard queues: the message's rank in the delivery order.
-    pub(crate) place: Place,
+    pub(crate) rank: DeliveryRank,
 }
 
 /// A rank in the delivery order: the position that it follows, and a sequence number that breaks ties.
-pub(crate) type Place = (u64, u64);
+pub(crate) type DeliveryRank = (u64, u64);
 
 /// Assigns ranks to returned messages, if the partition's format requeues them at the back.
 #[derive(Debug, Default)]
@@ -59,7 +59,7 @@ pub(crate) struct Turns {
 
 impl Turns {
     /// The rank of a message that returns now; `None` in format 1.
-    fn next(&mut self, last_position: u64) -> Option<Place> {
+    fn next(&mut self, last_position: u64) -> Option<DeliveryRank> {
         self.last += 1;
         self.are_taken.then_some((last_position, self.last))
     }

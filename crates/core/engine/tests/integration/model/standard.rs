@@ -51,7 +51,7 @@ impl Standard {
             receive_count: 0,
             first_received_at: 0,
             claim: None,
-            place: (self.last_position, 0),
+            rank: (self.last_position, 0),
         });
         self.last_position
     }
@@ -75,14 +75,14 @@ impl Standard {
 
     /// Requeues a claimed message after the waiting messages or, in format 1, before all unreceived messages.
     fn return_message(&mut self, position: u64) {
-        let place = self.turns.next(self.last_position).unwrap_or((0, 0));
+        let rank = self.turns.next(self.last_position).unwrap_or((0, 0));
         for m in self.messages.iter_mut().filter(|m| m.position == position) {
             m.claim = None;
             // The next receive dead-letters it, regardless of the backlog.
-            m.place = if self.settings.is_used_up(m) {
+            m.rank = if self.settings.is_used_up(m) {
                 (0, 0)
             } else {
-                place
+                rank
             };
         }
     }
@@ -97,7 +97,7 @@ impl Standard {
                 .iter()
                 .filter(ready)
                 .filter(|m| m.group == group);
-            of_group.map(|m| (m.place, m.position)).min()
+            of_group.map(|m| (m.rank, m.position)).min()
         };
         let busy = |group: &str| {
             self.messages
@@ -111,13 +111,9 @@ impl Standard {
                     .count()
         };
         let heads = self.messages.iter().filter_map(|m| {
-            let (place, position) = head(&m.group)?;
-            let place = if place == (0, 0) {
-                (position, 0)
-            } else {
-                place
-            };
-            Some((busy(&m.group), place, position))
+            let (rank, position) = head(&m.group)?;
+            let rank = if rank == (0, 0) { (position, 0) } else { rank };
+            Some((busy(&m.group), rank, position))
         });
         let (.., position) = heads.min()?;
         self.messages.iter().position(|m| m.position == position)

@@ -581,12 +581,12 @@ proptest! {
             partition.apply(at, proposal, &mut Effects::default());
         }
         let mut rows = partition.snapshot();
-        for (row, place, byte, in_key) in damage {
+        for (row, offset, byte, in_key) in damage {
             let row = &mut rows[row.index(partition.snapshot().len())];
             let field = if in_key { &mut row.0 } else { &mut row.1 };
             let mut bytes = field.to_vec();
             if !bytes.is_empty() {
-                bytes[place.index(field.len())] = byte;
+                bytes[offset.index(field.len())] = byte;
             }
             *field = bytes.into();
         }

@@ -308,8 +308,8 @@ impl Script {
         let mut lines: Vec<String> = items
             .iter()
             .map(|item| {
-                let shared = item.shared.checked_sub(1).map(|place| place as usize);
-                let record = shared.map(|place| &deliver.shared[place]);
+                let shared = item.shared.checked_sub(1).map(|index| index as usize);
+                let record = shared.map(|index| &deliver.shared[index]);
                 let record = record.or(item.record.as_ref()).expect("with its record");
                 format!(
                     "item {} to q{}: {}",

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::{BlockId, BlockOptions, Index};
 use crate::blocks::StoredBlock;
-use crate::blocks::segment::{Place, Segment};
+use crate::blocks::segment::{BlockLocation, Segment};
 
 /// A segment is sparse if less than one in this many of its bytes is live.
 const SPARSE_DIVISOR: u64 = 4;
@@ -23,10 +23,10 @@ const STEPS_PER_SEGMENT: u64 = 16;
 impl Index {
     pub(in crate::blocks) fn stored(&self, id: BlockId) -> Option<StoredBlock> {
         let block = self.blocks.get(&id).filter(|block| block.pins == 0)?;
-        let place = block.place.as_ref()?;
+        let location = block.location.as_ref()?;
         Some(StoredBlock {
-            segment: place.segment,
-            records: place.header.count,
+            segment: location.segment,
+            records: location.header.count,
         })
     }
 
@@ -80,19 +80,19 @@ impl Index {
         let mut bytes = 0;
         for (key, id) in segment.live.iter().rev() {
             let block = self.blocks.get(id);
-            let current = block.and_then(|block| Some((block.put, block.place.as_ref()?)));
+            let current = block.and_then(|block| Some((block.put, block.location.as_ref()?)));
             // An older version of a block stays until the new one is durable.
-            let Some((put, place)) = current
-                .filter(|(_, place)| place.extents().any(|at| (at.0, at.1) == (number, *key)))
-            else {
+            let Some((put, location)) = current.filter(|(_, location)| {
+                location.extents().any(|at| (at.0, at.1) == (number, *key))
+            }) else {
                 continue;
             };
             if bytes >= step_bytes(segment, options) {
-                step.start = key + place.header.footprint();
+                step.start = key + location.header.footprint();
                 break;
             }
-            bytes += place.header.footprint();
-            step.blocks.push((put, place.clone()));
+            bytes += location.header.footprint();
+            step.blocks.push((put, location.clone()));
         }
         step.blocks.reverse();
         step
@@ -121,7 +121,7 @@ impl Index {
 #[derive(Default)]
 pub(in crate::blocks) struct Step {
     /// The put number and location of each block.
-    pub(in crate::blocks) blocks: Vec<(u64, Place)>,
+    pub(in crate::blocks) blocks: Vec<(u64, BlockLocation)>,
     /// The offset from which the segment is unused afterwards.
     pub(in crate::blocks) start: u64,
 }

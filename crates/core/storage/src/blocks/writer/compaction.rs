@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::Writer;
 use super::links::StoredForm;
 use crate::blocks::index::ToWrite;
-use crate::blocks::segment::Place;
+use crate::blocks::segment::BlockLocation;
 use crate::blocks::{BlockError, scan};
 
 impl Writer {
@@ -22,11 +22,11 @@ impl Writer {
         // Releases the old versions of replaced blocks.
         self.sync_dirty()?;
         let step = self.shared.index().next_step(segment, &self.shared.options);
-        for (put, place) in step.blocks {
-            match self.read_for_move(segment, &place) {
+        for (put, location) in step.blocks {
+            match self.read_for_move(segment, &location) {
                 Ok(form) => {
                     let block = ToWrite {
-                        id: place.header.id,
+                        id: location.header.id,
                         put,
                         records: form.records.clone(),
                         origins: Arc::default(),
@@ -57,16 +57,20 @@ impl Writer {
     }
 
     /// Reads a block for compaction. It stays linked, unless `segment` is the log file that it links to.
-    fn read_for_move(&self, segment: u64, place: &Place) -> Result<StoredForm, BlockError> {
-        let (id, seal) = (place.header.id, self.shared.options.seal.as_deref());
-        let linked = place.linked.clone().filter(|(log, _)| *log != segment);
+    fn read_for_move(
+        &self,
+        segment: u64,
+        location: &BlockLocation,
+    ) -> Result<StoredForm, BlockError> {
+        let (id, seal) = (location.header.id, self.shared.options.seal.as_deref());
+        let linked = location.linked.clone().filter(|(log, _)| *log != segment);
         let records = match linked {
-            Some(_) => scan::read_stored(id, place, seal),
-            None => scan::read_block(id, place, seal, &self.shared.decrypted),
+            Some(_) => scan::read_stored(id, location, seal),
+            None => scan::read_block(id, location, seal, &self.shared.decrypted),
         }?;
         Ok(StoredForm {
             records,
-            link: linked.as_ref().and(place.header.link),
+            link: linked.as_ref().and(location.header.link),
             linked,
         })
     }

@@ -219,9 +219,9 @@ proptest! {
     #[test]
     fn corrupt_input_never_panics(changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6), chunk_len in 1_usize..200) {
         let mut body = [header(), element(id::CLUSTER, &content(0)), unsized_element(id::CLUSTER), content(1000)].concat();
-        for (place, byte) in changes {
-            let place = place.index(body.len());
-            body[place] = byte;
+        for (index, byte) in changes {
+            let index = index.index(body.len());
+            body[index] = byte;
         }
         let (pieces, _) = split(&body, chunk_len);
         let given: usize = pieces.iter().map(|piece| if let Piece::Data(data) | Piece::Header(data) = piece { data.len() } else { 0 }).sum();

@@ -133,8 +133,8 @@ impl<'a> Parser<'a> {
 
     /// The error for a rule that is broken at the last token.
     fn broken(&self, message: &str) -> FilterError {
-        let place = located(self.text, self.reader.location());
-        FilterError::Rule(format!("{message}\n at {place}"))
+        let location = located(self.text, self.reader.location());
+        FilterError::Rule(format!("{message}\n at {location}"))
     }
 
     /// Parses the rest of an object after its opening brace.

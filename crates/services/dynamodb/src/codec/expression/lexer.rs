@@ -90,10 +90,10 @@ impl Token<'_> {
 }
 
 /// The text around a token, as AWS quotes it in syntax errors.
-pub(super) fn near<'a>(text: &'a str, tokens: &[Token<'_>], place: usize) -> &'a str {
-    let from = tokens.get(place.saturating_sub(1)).map_or(0, |t| t.at);
+pub(super) fn near<'a>(text: &'a str, tokens: &[Token<'_>], index: usize) -> &'a str {
+    let from = tokens.get(index.saturating_sub(1)).map_or(0, |t| t.at);
     let to = tokens
-        .get(place + 1)
+        .get(index + 1)
         .or(tokens.last())
         .map_or(text.len(), |t| {
             if t.kind == Kind::End {

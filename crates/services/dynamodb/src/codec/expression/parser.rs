@@ -16,7 +16,7 @@ pub(super) struct Parser<'v, 'a> {
     what: &'static str,
     text: &'v str,
     tokens: Vec<Token<'v>>,
-    place: usize,
+    position: usize,
     depth: usize,
     operators: usize,
     variables: &'v mut Variables<'a>,
@@ -43,7 +43,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             what,
             text,
             tokens,
-            place: 0,
+            position: 0,
             depth: 0,
             operators: 0,
             variables,
@@ -57,7 +57,7 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Builds the syntax error for an unexpected next token.
     pub(super) fn unexpected(&self) -> DynamoDbError {
-        let near = near(self.text, &self.tokens, self.place);
+        let near = near(self.text, &self.tokens, self.position);
         self.refuse(format_args!(
             "Syntax error; token: \"{}\", near: \"{near}\"",
             self.peek().text
@@ -66,19 +66,19 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     pub(super) fn peek(&self) -> &Token<'v> {
         // The last token marks the end, and is never consumed.
-        &self.tokens[self.place.min(self.tokens.len() - 1)]
+        &self.tokens[self.position.min(self.tokens.len() - 1)]
     }
 
     /// Whether the token after the next one is `sign`.
     pub(super) fn sign_follows(&self, sign: &str) -> bool {
         self.tokens
-            .get(self.place + 1)
+            .get(self.position + 1)
             .is_some_and(|t| t.is_sign(sign))
     }
 
     pub(super) fn take(&mut self) -> Token<'v> {
         let token = self.peek().clone();
-        self.place = (self.place + 1).min(self.tokens.len() - 1);
+        self.position = (self.position + 1).min(self.tokens.len() - 1);
         token
     }
 

@@ -6,7 +6,7 @@
 
 /// A sort key that determines the delivery order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct DeliveryRank {
     /// All positions up to this one are delivered first.
     pub(crate) behind: u64,
     /// Breaks ties between equal values of `after`, and increases with each returned message. 0 if the message was
@@ -14,7 +14,7 @@ pub(crate) struct Place {
     pub(crate) turn: u64,
 }
 
-impl Place {
+impl DeliveryRank {
     /// The rank of a message that was never received.
     pub(crate) fn at(position: u64) -> Self {
         Self {
@@ -42,12 +42,12 @@ pub(crate) struct Turns {
 
 impl Turns {
     /// A rank that follows position `after` and all previously assigned ranks. Returns the default if `after` is 0.
-    pub(crate) fn next(&mut self, behind: u64) -> Place {
+    pub(crate) fn next(&mut self, behind: u64) -> DeliveryRank {
         if behind == 0 {
-            return Place::default();
+            return DeliveryRank::default();
         }
         self.last = self.last.saturating_add(1);
-        Place {
+        DeliveryRank {
             behind,
             turn: self.last,
         }

@@ -13,7 +13,7 @@
 /// assert_eq!(parcel.to_string(), "000000000000/us-east-1/a/b");
 /// ```
 #[macro_export]
-macro_rules! place {
+macro_rules! scoped_name {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

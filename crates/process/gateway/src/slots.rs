@@ -14,7 +14,7 @@ const V6_PREFIX_BITS: u32 = 64;
 
 /// A fixed number of slots, shared fairly between client addresses.
 #[derive(Debug)]
-pub(crate) struct Places {
+pub(crate) struct SlotPool {
     max: usize,
     table: Mutex<Table>,
 }
@@ -29,15 +29,15 @@ struct Table {
 
 /// A slot in the pool. Dropping it releases the slot.
 #[derive(Debug)]
-pub(crate) struct Place {
-    places: Arc<Places>,
+pub(crate) struct Slot {
+    pool: Arc<SlotPool>,
     address: IpAddr,
     number: u64,
     /// Fails when the slot is evicted.
     pub(crate) displaced: oneshot::Receiver<()>,
 }
 
-impl Places {
+impl SlotPool {
     /// Creates a pool of `max` free slots.
     pub(crate) fn new(max: usize) -> Arc<Self> {
         Arc::new(Self {
@@ -47,7 +47,7 @@ impl Places {
     }
 
     /// Acquires a slot for an address. Returns `None` if the pool is full and no address has at least two more slots.
-    pub(crate) fn take(self: &Arc<Self>, from: IpAddr) -> Option<Place> {
+    pub(crate) fn take(self: &Arc<Self>, from: IpAddr) -> Option<Slot> {
         let address = payer(from);
         let mut table = self.lock();
         // Require a lead of two, so that the evicted address still has at least as many slots afterwards.
@@ -58,7 +58,7 @@ impl Places {
     }
 
     /// Acquires a slot unconditionally. If the pool is full, evicts the oldest slot of the address with the most.
-    pub(crate) fn take_from_oldest(self: &Arc<Self>, from: IpAddr) -> Place {
+    pub(crate) fn take_from_oldest(self: &Arc<Self>, from: IpAddr) -> Slot {
         let address = payer(from);
         let mut table = self.lock();
         if table.count >= self.max {
@@ -67,15 +67,15 @@ impl Places {
         self.give(table, address)
     }
 
-    fn give(self: &Arc<Self>, mut table: MutexGuard<'_, Table>, address: IpAddr) -> Place {
-        let (place, displaced) = oneshot::channel();
+    fn give(self: &Arc<Self>, mut table: MutexGuard<'_, Table>, address: IpAddr) -> Slot {
+        let (slot, displaced) = oneshot::channel();
         let number = table.next;
         table.next += 1;
         table.count += 1;
         let own = table.by_address.entry(address).or_default();
-        own.insert(number, place);
-        Place {
-            places: Arc::clone(self),
+        own.insert(number, slot);
+        Slot {
+            pool: Arc::clone(self),
             address,
             number,
             displaced,
@@ -91,15 +91,12 @@ impl Table {
     /// Evicts the oldest slot of the address with the most, if it has at least `lead` more than `address`.
     fn make_room_for(&mut self, address: IpAddr, lead: usize) -> bool {
         let own = self.by_address.get(&address).map_or(0, BTreeMap::len);
-        let most = self
-            .by_address
-            .iter()
-            .max_by_key(|(_, places)| places.len());
-        let Some((most, places)) = most.map(|(most, places)| (*most, places)) else {
+        let most = self.by_address.iter().max_by_key(|(_, pool)| pool.len());
+        let Some((most, pool)) = most.map(|(most, pool)| (*most, pool)) else {
             return false;
         };
-        match places.keys().next().copied() {
-            Some(oldest) if places.len() >= own + lead => {
+        match pool.keys().next().copied() {
+            Some(oldest) if pool.len() >= own + lead => {
                 self.end(most, oldest);
                 true
             }
@@ -108,21 +105,21 @@ impl Table {
     }
 
     fn end(&mut self, address: IpAddr, number: u64) {
-        let Some(places) = self.by_address.get_mut(&address) else {
+        let Some(pool) = self.by_address.get_mut(&address) else {
             return;
         };
-        if places.remove(&number).is_some() {
+        if pool.remove(&number).is_some() {
             self.count -= 1;
         }
-        if places.is_empty() {
+        if pool.is_empty() {
             self.by_address.remove(&address);
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.places.lock().end(self.address, self.number);
+        self.pool.lock().end(self.address, self.number);
     }
 }
 
@@ -145,14 +142,14 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn is_displaced(place: &mut Place) -> bool {
-        place.displaced.try_recv() == Err(oneshot::error::TryRecvError::Closed)
+    fn is_displaced(slot: &mut Slot) -> bool {
+        slot.displaced.try_recv() == Err(oneshot::error::TryRecvError::Closed)
     }
 
     #[test]
     fn address_with_all_slots_does_not_lock_out_others() {
-        let places = Places::new(4);
-        let take = |text| places.take(ip(text));
+        let pool = SlotPool::new(4);
+        let take = |text| pool.take(ip(text));
         let mut strangers: Vec<_> = (0..4).filter_map(|_| take("10.0.0.1")).collect();
         assert_eq!(strangers.len(), 4);
         assert!(
@@ -176,29 +173,29 @@ mod tests {
         let more: Vec<_> = (0..4).filter_map(|_| take("10.0.0.3")).collect();
         assert_eq!(more.len(), 3);
         drop((more, other));
-        assert_eq!(places.lock().count, 0);
-        assert!(places.lock().by_address.is_empty());
+        assert_eq!(pool.lock().count, 0);
+        assert!(pool.lock().by_address.is_empty());
     }
 
     #[test]
     fn addresses_with_one_slot_each_are_not_evicted() {
-        let places = Places::new(2);
-        let _first = places.take(ip("10.0.0.1")).unwrap();
-        let _second = places.take(ip("10.0.0.2")).unwrap();
-        assert!(places.take(ip("10.0.0.3")).is_none());
+        let pool = SlotPool::new(2);
+        let _first = pool.take(ip("10.0.0.1")).unwrap();
+        let _second = pool.take(ip("10.0.0.2")).unwrap();
+        assert!(pool.take(ip("10.0.0.3")).is_none());
     }
 
     #[test]
     fn take_from_oldest_evicts_the_oldest_slot() {
-        let places = Places::new(2);
-        let take = |text| places.take_from_oldest(ip(text));
+        let pool = SlotPool::new(2);
+        let take = |text| pool.take_from_oldest(ip(text));
         let (mut first, mut second) = (take("10.0.0.1"), take("10.0.0.1"));
         let mut third = take("10.0.0.1");
         assert!(is_displaced(&mut first) && !is_displaced(&mut second));
         let _other = take("10.0.0.2");
         assert!(is_displaced(&mut second) && !is_displaced(&mut third));
         let _last = take("10.0.0.2");
-        assert_eq!(places.lock().count, 2);
+        assert_eq!(pool.lock().count, 2);
     }
 
     #[test]

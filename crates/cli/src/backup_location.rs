@@ -17,7 +17,7 @@ use crate::error::Error;
 use crate::s3::{Bucket, Upload};
 
 /// A directory or a bucket.
-pub(crate) enum Place {
+pub(crate) enum BackupLocation {
     /// A directory.
     Dir(PathBuf),
     /// A prefix of a bucket.
@@ -32,7 +32,7 @@ pub(crate) enum FileWriter {
     Bucket(Box<Upload>),
 }
 
-impl Place {
+impl BackupLocation {
     /// From `s3://bucket/prefix` or a path.
     pub(crate) async fn new(place: &Path, aws: &ProfileArgs) -> Result<Self, Error> {
         let url = place
@@ -129,9 +129,9 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for BackupLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.store().place().display().fmt(f)
+        self.store().location().display().fmt(f)
     }
 }
 
@@ -174,7 +174,7 @@ mod tests {
     #[tokio::test]
     async fn non_empty_directory_is_rejected() {
         let dir = std::env::temp_dir().join(format!("levada-place-{}", std::process::id()));
-        let place = Place::Dir(dir.clone());
+        let place = BackupLocation::Dir(dir.clone());
         place.expect_empty().await.unwrap();
         std::fs::write(dir.join("x"), "").unwrap();
         let error = place.expect_empty().await.unwrap_err();

@@ -7,7 +7,7 @@ use super::describe::distribution_of;
 use crate::codec::{HashKey, RecordDistributionStrategy};
 
 /// Chooses the shards for the records of one request.
-pub(super) enum Placing {
+pub(super) enum ShardSelector {
     /// By hash key, which preserves the order of records with the same key.
     ByKey,
     /// Contains the index of the next open shard in hash key order. Partition keys are stored but do not affect the
@@ -15,9 +15,9 @@ pub(super) enum Placing {
     RoundRobin(usize),
 }
 
-impl Placing {
+impl ShardSelector {
     /// Round robin begins at a random shard, so that requests with one record reach all shards evenly.
-    pub(super) fn on(stream: &Stream) -> Self {
+    pub(super) fn new(stream: &Stream) -> Self {
         match distribution_of(&stream.row) {
             RecordDistributionStrategy::UserPartitionKey => Self::ByKey,
             RecordDistributionStrategy::Auto => {
@@ -32,7 +32,7 @@ impl Placing {
     }
 
     /// Builds the record with the hash key that determines its shard.
-    pub(super) fn place(
+    pub(super) fn assign(
         &mut self,
         stream: &Stream,
         partition_key: Option<String>,
@@ -93,13 +93,13 @@ mod tests {
     #[test]
     fn auto_strategy_assigns_shards_round_robin() {
         let stream = stream(true, "AUTO");
-        let mut placing = Placing::on(&stream);
-        assert!(!placing.needs_key());
+        let mut selector = ShardSelector::new(&stream);
+        assert!(!selector.needs_key());
         let mut taken = [0; 3];
         for n in 0..30 {
             // A partition key and even an explicit hash key are ignored.
             let key = (n % 2 == 0).then(|| "same".to_owned());
-            let record = placing.place(&stream, key, Some(HashKey(5)), bytes::Bytes::new());
+            let record = selector.assign(&stream, key, Some(HashKey(5)), bytes::Bytes::new());
             let shard = stream.shard_for(record.hash).expect("an open shard");
             taken[shard.number as usize] += 1;
         }
@@ -113,12 +113,12 @@ mod tests {
             stream(true, "USER_PARTITION_KEY"),
             stream(false, "AUTO"),
         ] {
-            let mut placing = Placing::on(&stream);
-            assert!(placing.needs_key());
+            let mut selector = ShardSelector::new(&stream);
+            assert!(selector.needs_key());
             let key = Some("key".to_owned());
-            let record = placing.place(&stream, key.clone(), None, bytes::Bytes::new());
+            let record = selector.assign(&stream, key.clone(), None, bytes::Bytes::new());
             assert_eq!(record.hash, HashKey::of_partition_key("key").0);
-            let record = placing.place(&stream, key, Some(HashKey(5)), bytes::Bytes::new());
+            let record = selector.assign(&stream, key, Some(HashKey(5)), bytes::Bytes::new());
             assert_eq!(record.hash, 5);
         }
     }

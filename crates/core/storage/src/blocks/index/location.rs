@@ -1,11 +1,11 @@
 //! Finds a block on disk, whether or not it is cached.
 
-use super::{BlockId, Index, Place};
+use super::{BlockId, BlockLocation, Index};
 
 impl Index {
     /// `None` if the block is dropped or not written yet.
-    pub(in crate::blocks) fn current_place(&self, id: BlockId) -> Option<Place> {
+    pub(in crate::blocks) fn current_location(&self, id: BlockId) -> Option<BlockLocation> {
         let block = self.blocks.get(&id).filter(|block| !block.dropped)?;
-        block.place.clone()
+        block.location.clone()
     }
 }

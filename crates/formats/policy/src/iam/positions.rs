@@ -2,7 +2,7 @@
 
 /// A position between two characters. Lines and columns start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct TextPosition {
     /// The line.
     pub line: u32,
     /// The column, in characters.
@@ -11,17 +11,17 @@ pub struct Place {
 
 /// The start and end of each statement in a valid policy. As on AWS, a statement starts directly after the preceding
 /// bracket, comma or colon.
-pub fn statement_places(document: &str) -> Vec<(Place, Place)> {
-    let mut places = Vec::new();
-    let mut place = Place { line: 1, column: 1 };
+pub fn statement_positions(document: &str) -> Vec<(TextPosition, TextPosition)> {
+    let mut positions = Vec::new();
+    let mut position = TextPosition { line: 1, column: 1 };
     let mut opened: Vec<char> = Vec::new();
     let (mut is_text, mut is_escaped) = (false, false);
-    let mut behind_last = place;
+    let mut behind_last = position;
     let mut begun = None;
     for character in document.chars() {
         match character {
-            '\n' => (place.line, place.column) = (place.line + 1, 1),
-            _ => place.column += 1,
+            '\n' => (position.line, position.column) = (position.line + 1, 1),
+            _ => position.column += 1,
         }
         if is_text {
             is_text = is_escaped || character != '"';
@@ -36,19 +36,19 @@ pub fn statement_places(document: &str) -> Vec<(Place, Place)> {
                     begun = Some((behind_last, opened.len()));
                 }
                 opened.push(character);
-                behind_last = place;
+                behind_last = position;
             }
             '}' | ']' => {
                 opened.pop();
                 if let Some((begin, _)) = begun.take_if(|(_, depth)| *depth == opened.len()) {
-                    places.push((begin, place));
+                    positions.push((begin, position));
                 }
             }
-            ',' | ':' => behind_last = place,
+            ',' | ':' => behind_last = position,
             _ => {}
         }
     }
-    places
+    positions
 }
 
 #[cfg(test)]
@@ -56,9 +56,10 @@ mod tests {
     use super::*;
 
     fn of(document: &str) -> Vec<[u32; 4]> {
-        let numbers =
-            |(begin, end): (Place, Place)| [begin.line, begin.column, end.line, end.column];
-        statement_places(document)
+        let numbers = |(begin, end): (TextPosition, TextPosition)| {
+            [begin.line, begin.column, end.line, end.column]
+        };
+        statement_positions(document)
             .into_iter()
             .map(numbers)
             .collect()

@@ -170,26 +170,26 @@ impl Keyed {
 pub(super) async fn encryption(bench: &mut Bench) -> Result<(), String> {
     let settings = [("LEVADA_ENCRYPTION_KEY", MASTER_KEY)];
     let clear = [bench.node("encryption/clear").await?];
-    let sealed = [bench.node_with("encryption/sealed", &settings).await?];
-    on_disks(bench, "one node", &clear, &sealed).await?;
-    drop((clear, sealed));
+    let encrypted = [bench.node_with("encryption/sealed", &settings).await?];
+    on_disks(bench, "one node", &clear, &encrypted).await?;
+    drop((clear, encrypted));
     let clear = bench.cluster("encryption/clear-three").await?;
-    let sealed = bench
+    let encrypted = bench
         .cluster_with("encryption/sealed-three", &settings)
         .await?;
-    on_disks(bench, "three nodes", &clear, &sealed).await
+    on_disks(bench, "three nodes", &clear, &encrypted).await
 }
 
 async fn on_disks(
     bench: &mut Bench,
     who: &str,
     clear: &[Server],
-    sealed: &[Server],
+    encrypted: &[Server],
 ) -> Result<(), String> {
     create(&clear[0], "bench").await?;
-    create(&sealed[0], "bench").await?;
+    create(&encrypted[0], "bench").await?;
     let without = "unencrypted disks";
-    let plans = [(without, clear), ("encrypted disks", sealed)].map(|(what, servers)| {
+    let plans = [(without, clear), ("encrypted disks", encrypted)].map(|(what, servers)| {
         let name = format!("{who}, SendMessage, {what}");
         round(bench, &name, servers, "bench")
     });

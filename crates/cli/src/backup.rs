@@ -15,7 +15,7 @@ use levada_client::Client;
 use levada_server::BACKUP_TOKEN;
 
 use levada_server::backup::{
-    BackupError, Captures, Completion, FileSummary, Kind, Manifest, NO_CUT_WARNING, Seal, Seen,
+    BackupError, Captures, Cipher, Completion, FileSummary, Kind, Manifest, NO_CUT_WARNING, Seen,
     WrappedKey,
 };
 use levada_server::config::member_address;
@@ -161,7 +161,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     if begun.cut.is_none() {
         warn(NO_CUT_WARNING);
     }
-    let (seal, wrapped) = begun.encryption.map(sealed_by).transpose()?.unzip();
+    let (cipher, wrapped) = begun.encryption.map(cipher_for).transpose()?.unzip();
     let before = begun.partitions.into_iter();
     let before: BTreeMap<_, _> = before.map(|(id, marks)| (id, seen(marks))).collect();
     let mut captures = Captures::new(before);
@@ -170,7 +170,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         &destination,
         begun.cut,
         &mut captures,
-        seal.as_ref(),
+        cipher.as_ref(),
     )
     .await;
     if captures.is_repeating() {
@@ -256,7 +256,7 @@ async fn fetch_all(
     destination: &BackupLocation,
     cut: Option<u64>,
     captures: &mut Captures,
-    seal: Option<&Arc<Seal>>,
+    cipher: Option<&Arc<Cipher>>,
 ) -> Result<BTreeMap<u32, FileSummary>, Error> {
     let mut files = BTreeMap::new();
     loop {
@@ -276,14 +276,14 @@ async fn fetch_all(
                     numbers.len()
                 ));
                 let (summary, seen) =
-                    fetch(client, destination, *number, cut, seal.cloned()).await?;
+                    fetch(client, destination, *number, cut, cipher.cloned()).await?;
                 summary.gaps.warnings().for_each(|warning| warn(&warning));
                 captures.take(*number, seen);
                 files.insert(*number, summary);
             }
         }
         log("copying the catalog (cluster metadata)");
-        let (summary, seen) = fetch(client, destination, CATALOG, cut, seal.cloned()).await?;
+        let (summary, seen) = fetch(client, destination, CATALOG, cut, cipher.cloned()).await?;
         files.insert(CATALOG, summary);
         if captures.take_catalog(seen, &warn) {
             return Ok(files);
@@ -331,16 +331,16 @@ fn too_old(backups: &BTreeMap<String, bool>, keep: u32) -> Vec<&str> {
 }
 
 /// Builds the backup's cipher and wrapped key from the data key that an encrypting node returned.
-fn sealed_by(key: DataKey) -> Result<(Arc<Seal>, WrappedKey), Error> {
+fn cipher_for(key: DataKey) -> Result<(Arc<Cipher>, WrappedKey), Error> {
     let unreadable =
         || Error::Message("the node returned an invalid encryption key for the backup".to_owned());
     let plaintext = MasterKeys::data_key(&key.key).ok_or_else(unreadable)?;
-    let seal = Seal::new(&plaintext);
+    let cipher = Cipher::new(&plaintext);
     let wrapped = WrappedKey {
         master: key.wrapped.master,
         key: key.wrapped.key,
     };
-    Ok((Arc::new(seal), wrapped))
+    Ok((Arc::new(cipher), wrapped))
 }
 
 /// Copies one partition into its file.
@@ -349,7 +349,7 @@ async fn fetch(
     destination: &BackupLocation,
     partition: u32,
     cut: Option<u64>,
-    seal: Option<Arc<Seal>>,
+    cipher: Option<Arc<Cipher>>,
 ) -> Result<(FileSummary, Seen), Error> {
     let request = match cut {
         Some(cut) => json!({ "partition": partition, "cut": cut }),
@@ -357,7 +357,7 @@ async fn fetch(
     };
     let opened = client.admin::<Value>("backup/open", &request).await?;
     let session: Session = parse(&opened)?;
-    let mut writer = destination.create(partition, session.applied_index, seal)?;
+    let mut writer = destination.create(partition, session.applied_index, cipher)?;
     if let Err(error) = copy(client, &session, &mut writer).await {
         writer.abandon().await;
         return Err(error);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use levada_server::backup::incremental::Store;
 use levada_server::backup::{
-    BackupError, FileSummary, MANIFEST_FILE, Manifest, PartitionWriter, Seal,
+    BackupError, Cipher, FileSummary, MANIFEST_FILE, Manifest, PartitionWriter,
 };
 
 use crate::connection::ProfileArgs;
@@ -70,17 +70,17 @@ impl BackupLocation {
         &self,
         partition: u32,
         applied_index: u64,
-        seal: Option<Arc<Seal>>,
+        cipher: Option<Arc<Cipher>>,
     ) -> Result<FileWriter, Error> {
         Ok(match self {
             Self::Dir(dir) => FileWriter::Dir(PartitionWriter::create(
                 dir,
                 partition,
                 applied_index,
-                seal,
+                cipher,
             )?),
             Self::Bucket(bucket) => {
-                FileWriter::Bucket(Box::new(bucket.upload(partition, applied_index, seal)))
+                FileWriter::Bucket(Box::new(bucket.upload(partition, applied_index, cipher)))
             }
         })
     }

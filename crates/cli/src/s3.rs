@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use levada_client::root_cause;
 use levada_firehose::{RetryPolicy, open_bucket_with};
-use levada_server::backup::{FileSummary, Framer, MANIFEST_FILE, Seal, Source};
+use levada_server::backup::{Cipher, FileSummary, Framer, MANIFEST_FILE, Source};
 use object_store::aws::AmazonS3Builder;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
@@ -156,12 +156,12 @@ impl Bucket {
         &self,
         partition: u32,
         applied_index: u64,
-        seal: Option<Arc<Seal>>,
+        cipher: Option<Arc<Cipher>>,
     ) -> Upload {
         let file = format!("partition-{partition}.{:08x}.backup", self.tag);
         let key = self.key(&file);
         Upload {
-            framer: Framer::new(file, partition, applied_index, seal),
+            framer: Framer::new(file, partition, applied_index, cipher),
             writer: BufWriter::with_capacity(self.store.clone(), key, PART_BYTES)
                 .with_max_concurrency(PARTS_AT_ONCE),
             location: self.location.clone(),

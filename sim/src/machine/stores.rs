@@ -42,7 +42,7 @@ pub(super) fn open_stores(
         fatal: fatal.clone(),
         disk: disk.clone(),
         work: Work::OnCall,
-        seal: paths.seal.clone(),
+        cipher: paths.cipher.clone(),
     };
     let log = LogStore::open(&paths.log, log).map_err(|e| damaged(&e))?;
     let blocks = BlockOptions {
@@ -60,7 +60,7 @@ pub(super) fn open_stores(
         fatal,
         disk: disk.clone(),
         work: Work::OnCall,
-        seal: paths.seal.clone(),
+        cipher: paths.cipher.clone(),
     };
     let blocks = BlockStore::open(&paths.blocks, blocks).map_err(|e| damaged(&e))?;
     let mut kept = lock(checkpoints);
@@ -69,8 +69,8 @@ pub(super) fn open_stores(
         _ => {
             *kept = None;
             let opened = CheckpointStore::open(&paths.checkpoints).map_err(|e| damaged(&e))?;
-            let sealed = opened.sealed_with(paths.seal.clone());
-            kept.insert(Arc::new(sealed)).clone()
+            let encrypted = opened.with_cipher(paths.cipher.clone());
+            kept.insert(Arc::new(encrypted)).clone()
         }
     };
     Ok(Stores {

@@ -12,7 +12,7 @@ use levada_replica::block_id;
 use levada_router::FREE_SPACE_RESERVE_BYTES;
 use levada_storage::blocks::{self, BlockId, VerifiedBlocks};
 use levada_storage::{
-    CheckpointStore, DataDir, LogOptions, LogStore, MasterKeys, NodeFile, Seal, Space, private,
+    CheckpointStore, Cipher, DataDir, LogOptions, LogStore, MasterKeys, NodeFile, Space, private,
 };
 use levada_types::{NodeId, PartitionId};
 
@@ -135,8 +135,8 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
             "the data directory is in use, so its files were not checked; run `levada doctor --endpoint URL` to check the running node",
         ));
     } else {
-        match MasterKeys::seal(keys, node.encryption.as_ref()) {
-            Ok(seal) => findings.extend(judge_files(dir, seal)),
+        match MasterKeys::cipher(keys, node.encryption.as_ref()) {
+            Ok(cipher) => findings.extend(judge_files(dir, cipher)),
             Err(error) => findings.push(Finding::problem(format!("{}: {error}", dir.display()))),
         }
     }
@@ -265,7 +265,7 @@ fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
+fn judge_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
     let [log, block_dir, checkpoints] = DataDir::store_dirs(dir);
     let copies = match Copies::of(dir, &[&log, &checkpoints]) {
         Ok(copies) => copies,
@@ -277,7 +277,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
         }
     };
     let [log, _, checkpoints] = DataDir::store_dirs(&copies.0);
-    let blocks = match blocks::verify(&block_dir, seal.as_deref()) {
+    let blocks = match blocks::verify(&block_dir, cipher.as_deref()) {
         Ok(blocks) => blocks,
         Err(error) => {
             return vec![Finding::problem(format!(
@@ -285,7 +285,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
             ))];
         }
     };
-    let log = match LogStore::open(&log, LogOptions::sealed_with(seal.clone())) {
+    let log = match LogStore::open(&log, LogOptions::with_cipher(cipher.clone())) {
         Ok(log) => log,
         Err(error) => return vec![Finding::problem(error.to_string())],
     };
@@ -296,7 +296,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
     ))];
     match CheckpointStore::open(&checkpoints) {
         Ok(checkpoints) => {
-            let checkpoints = checkpoints.sealed_with(seal);
+            let checkpoints = checkpoints.with_cipher(cipher);
             findings.extend(judge_checkpoints(&log, &checkpoints, &blocks));
         }
         Err(error) => findings.push(Finding::problem(error.to_string())),

@@ -28,7 +28,7 @@ use crate::view::{Location, LogSlice};
 
 /// The live bytes beyond which the tail is sealed: large enough for a block to be a sequential write, and small enough
 /// for the tails of a thousand queues to fit in memory.
-const SEAL_BYTES: usize = 256 * 1024;
+const TAIL_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of positions in the tail, so that one old message cannot pin the slots of millions of deleted ones.
 const TAIL_SPAN_MAX: usize = 16 * 1024;
 /// Messages appended within this time expire together.
@@ -149,7 +149,7 @@ impl Log {
         self.next += 1;
         self.tail_bytes += encoded.len();
         self.tail.push_back(Some(encoded));
-        if self.tail_bytes > SEAL_BYTES || self.tail.len() >= TAIL_SPAN_MAX {
+        if self.tail_bytes > TAIL_BYTES_MAX || self.tail.len() >= TAIL_SPAN_MAX {
             self.seal(effects);
         }
         position

@@ -10,8 +10,8 @@ use levada_router::AskSpace;
 use levada_router::tier::TierOptions;
 use levada_rpc::{PeerOptions, Transport};
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointError, CheckpointStore, DataDir, LogOpenError, LogOptions,
-    LogStore, MasterKeys, Seal, Space,
+    BlockOptions, BlockStore, CheckpointError, CheckpointStore, Cipher, DataDir, LogOpenError,
+    LogOptions, LogStore, MasterKeys, Space,
 };
 
 use crate::start_phase::StartPhase;
@@ -43,7 +43,7 @@ pub struct StorePaths {
     /// The directory of the checkpoint store.
     pub checkpoints: std::path::PathBuf,
     /// The cipher of all stores, if they are encrypted.
-    pub seal: Option<Arc<Seal>>,
+    pub cipher: Option<Arc<Cipher>>,
 }
 
 impl StorePaths {
@@ -52,7 +52,7 @@ impl StorePaths {
             log: dir.log_path(),
             blocks: dir.blocks_path(),
             checkpoints: dir.checkpoints_path(),
-            seal: dir.seal().cloned(),
+            cipher: dir.cipher().cloned(),
         }
     }
 }
@@ -114,7 +114,7 @@ impl Environment {
 }
 
 fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartError> {
-    let seal = || paths.seal.clone();
+    let cipher = || paths.cipher.clone();
     let is_damaged_log = |error: &_| matches!(error, LogOpenError::Damaged { .. });
     Ok(Stores {
         log: open_when_free(&paths.log, is_damaged_log, |path| {
@@ -122,7 +122,7 @@ fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartE
                 path,
                 LogOptions {
                     prefill_bytes,
-                    ..LogOptions::sealed_with(seal())
+                    ..LogOptions::with_cipher(cipher())
                 },
             )
         })?,
@@ -130,10 +130,10 @@ fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartE
         blocks: open_when_free(
             &paths.blocks,
             |_| false,
-            |path| BlockStore::open(path, BlockOptions::sealed_with(seal())),
+            |path| BlockStore::open(path, BlockOptions::with_cipher(cipher())),
         )?,
         checkpoints: open_when_free(&paths.checkpoints, CheckpointError::is_damage, |path| {
-            CheckpointStore::open_and_reclaim(path).map(|store| store.sealed_with(seal()))
+            CheckpointStore::open_and_reclaim(path).map(|store| store.with_cipher(cipher()))
         })?,
     })
 }

@@ -203,7 +203,7 @@ async fn open_early_components(
     }
     (environment.on_start_phase)(StartPhase::Loading);
     let (paths, open) = (StorePaths::of(&dir), environment.open_stores.clone());
-    let is_encrypted = paths.seal.is_some();
+    let is_encrypted = paths.cipher.is_some();
     let stores = environment.host.blocking.run(move || open(&paths)).await;
     let stores = stores.map_err(|e| StartError::Failed(e.to_string()))??;
     let identity = Arc::new(AtomicU64::new(cluster));

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use levada_types::PartitionId;
 
+use crate::cipher::Cipher;
 use crate::disk::{remove_dir, sync_dir};
 use crate::log::StateKey;
-use crate::seal::Seal;
 use crate::{
     BlockError, BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore, Space, private,
 };
@@ -35,7 +35,7 @@ const MIB: u64 = 1 << 20;
 pub(crate) fn copy(
     dir: &Path,
     stores: &[PathBuf; 3],
-    seal: &Arc<Seal>,
+    cipher: &Arc<Cipher>,
     progress: &dyn Fn(usize),
 ) -> io::Result<()> {
     progress(0);
@@ -61,9 +61,9 @@ pub(crate) fn copy(
         Ok::<_, io::Error>(to)
     };
     let [log, blocks, checkpoints] = stores;
-    copy_log(log, &to(log)?, seal)?;
-    copy_blocks(blocks, &to(blocks)?, seal, progress)?;
-    copy_checkpoints(checkpoints, &to(checkpoints)?, seal)?;
+    copy_log(log, &to(log)?, cipher)?;
+    copy_blocks(blocks, &to(blocks)?, cipher, progress)?;
+    copy_checkpoints(checkpoints, &to(checkpoints)?, cipher)?;
     sync_dir(&work)
 }
 
@@ -91,13 +91,13 @@ pub(crate) fn clear(dir: &Path) -> io::Result<()> {
     remove_dir(&dir.join(WORK_DIR))
 }
 
-fn copy_log(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
+fn copy_log(from: &Path, to: &Path, cipher: &Arc<Cipher>) -> io::Result<()> {
     let old = LogOptions {
         prefill_bytes: 0,
         ..LogOptions::default()
     };
     let old = LogStore::open(from, old).map_err(io::Error::other)?;
-    let new = LogOptions::sealed_with(Some(seal.clone()));
+    let new = LogOptions::with_cipher(Some(cipher.clone()));
     let new = LogStore::open(to, new).map_err(io::Error::other)?;
     let (failed, failures) = channel();
     let done = || {
@@ -134,7 +134,7 @@ fn copy_log(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
 fn copy_blocks(
     from: &Path,
     to: &Path,
-    seal: &Arc<Seal>,
+    cipher: &Arc<Cipher>,
     progress: &dyn Fn(usize),
 ) -> io::Result<()> {
     let old = BlockOptions {
@@ -144,7 +144,7 @@ fn copy_blocks(
     let old = BlockStore::open(from, old)?;
     let new = BlockOptions {
         cache_bytes: 0,
-        seal: Some(seal.clone()),
+        cipher: Some(cipher.clone()),
         ..BlockOptions::default()
     };
     let new = BlockStore::open(to, new)?;
@@ -174,10 +174,10 @@ fn copy_blocks(
     new.sync_all()
 }
 
-fn copy_checkpoints(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
+fn copy_checkpoints(from: &Path, to: &Path, cipher: &Arc<Cipher>) -> io::Result<()> {
     let old = CheckpointStore::open(from).map_err(io::Error::other)?;
     let new = CheckpointStore::open(to).map_err(io::Error::other)?;
-    let new = new.sealed_with(Some(seal.clone()));
+    let new = new.with_cipher(Some(cipher.clone()));
     let copy = |partition: PartitionId| {
         let Some(found) = old.load(partition)? else {
             return Ok(());

@@ -13,9 +13,9 @@ use std::sync::Arc;
 use levada_types::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::cipher::Cipher;
 use crate::disk::{remove_dir, sync_dir, write_atomically};
 use crate::master::{MasterKeyError, MasterKeys, WrappedKey};
-use crate::seal::Seal;
 use crate::{aside, encrypt, private};
 
 /// The format version that this release writes. A newer one is rejected.
@@ -143,7 +143,7 @@ struct VersionOnly {
 pub struct DataDir {
     path: PathBuf,
     node: NodeFile,
-    seal: Option<Arc<Seal>>,
+    cipher: Option<Arc<Cipher>>,
     /// Held, not used: closing the file releases the lock.
     _lock: File,
 }
@@ -173,7 +173,7 @@ impl DataDir {
         Ok(Self {
             path: path.to_owned(),
             node,
-            seal: None,
+            cipher: None,
             _lock: lock,
         })
     }
@@ -206,7 +206,7 @@ impl DataDir {
                 let (key, wrapped) = keys.make().map_err(locked)?;
                 let is_new = std::fs::read_dir(&stores[0]).map_err(io)?.next().is_none();
                 if !is_new {
-                    encrypt::copy(&self.path, &stores, &Arc::new(Seal::new(&key)), progress)
+                    encrypt::copy(&self.path, &stores, &Arc::new(Cipher::new(&key)), progress)
                         .map_err(io)?;
                 }
                 node.encryption = Some(wrapped);
@@ -226,13 +226,13 @@ impl DataDir {
         }
         encrypt::install_copies(&self.path, &stores).map_err(io)?;
         self.node = node;
-        self.seal = Some(Arc::new(Seal::new(&key)));
+        self.cipher = Some(Arc::new(Cipher::new(&key)));
         Ok(())
     }
 
     /// The cipher for the log, blocks and checkpoints, if they are encrypted.
-    pub fn seal(&self) -> Option<&Arc<Seal>> {
-        self.seal.as_ref()
+    pub fn cipher(&self) -> Option<&Arc<Cipher>> {
+        self.cipher.as_ref()
     }
 
     /// Reads a directory's `node.json` without changing or locking anything, even while a node uses it. Returns `None`

@@ -24,6 +24,7 @@
 mod aside;
 pub mod blocks;
 pub mod checkpoint;
+pub mod cipher;
 pub mod disk;
 mod encrypt;
 mod fatal;
@@ -35,7 +36,6 @@ pub mod master;
 pub mod object;
 pub mod offline;
 pub mod private;
-pub mod seal;
 pub mod space;
 mod system_error;
 mod work;
@@ -46,11 +46,11 @@ pub use blocks::{
 pub use checkpoint::{
     Checkpoint, CheckpointError, CheckpointMeta, CheckpointStore, Generation, SaveReport,
 };
+pub use cipher::Cipher;
 pub use fatal::{FatalHook, abort_process};
 pub use identity::{DataDir, DataDirError, NodeFile};
 pub use log::{Done, LogEntry, LogOpenError, LogOptions, LogStats, LogStore, NODE_STATE, StateKey};
 pub use master::{LocalKey, MasterKey, MasterKeyError, MasterKeys, WrappedKey};
-pub use seal::Seal;
 pub use space::{Space, SpaceWatch};
 pub use system_error::is_system_error;
 pub use work::Work;

@@ -10,7 +10,7 @@ use levada_types::from_hex;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::seal::{KEY_BYTES, Seal};
+use crate::cipher::{Cipher, KEY_BYTES};
 
 /// The key that encrypts one directory or backup.
 pub type DataKey = Zeroizing<[u8; KEY_BYTES]>;
@@ -122,12 +122,12 @@ impl MasterKeys {
     ///
     /// # Errors
     /// See [`Self::unwrap`].
-    pub fn seal(
+    pub fn cipher(
         keys: Option<&Self>,
         wrapped: Option<&WrappedKey>,
-    ) -> Result<Option<Arc<Seal>>, MasterKeyError> {
+    ) -> Result<Option<Arc<Cipher>>, MasterKeyError> {
         let key = wrapped.map(|wrapped| Self::unwrap(keys, wrapped));
-        Ok(key.transpose()?.map(|key| Arc::new(Seal::new(&key))))
+        Ok(key.transpose()?.map(|key| Arc::new(Cipher::new(&key))))
     }
 
     /// Unwraps a data key with whichever master key wrapped it.
@@ -159,7 +159,7 @@ impl MasterKeys {
 /// A master key whose bytes are provided directly, in a file or an environment variable.
 pub struct LocalKey {
     name: String,
-    seal: Seal,
+    cipher: Cipher,
 }
 
 /// The associated data for wrapping a data key.
@@ -172,11 +172,11 @@ const NAME_DIGITS: usize = 16;
 impl LocalKey {
     /// Creates a key from 32 bytes. Its name is a one-way fingerprint of them.
     pub fn new(key: &[u8; KEY_BYTES]) -> Self {
-        let seal = Seal::new(key);
-        let (fingerprint, _) = seal.seal_row(0, (b"levada master key", b""));
+        let cipher = Cipher::new(key);
+        let (fingerprint, _) = cipher.encrypt_row(0, (b"levada master key", b""));
         let mut name = levada_types::hex(&fingerprint);
         name.truncate(NAME_DIGITS);
-        Self { name, seal }
+        Self { name, cipher }
     }
 
     /// Parses a key file: the output of `openssl rand -base64 32` or `-hex 32`, or 32 raw bytes.
@@ -201,13 +201,13 @@ impl MasterKey for LocalKey {
     }
 
     fn wrap(&self, key: &DataKey) -> Result<Vec<u8>, String> {
-        Ok(self.seal.seal(WRAP_AAD, &key[..]).into())
+        Ok(self.cipher.encrypt(WRAP_AAD, &key[..]).into())
     }
 
     fn unwrap(&self, wrapped: &[u8]) -> Result<DataKey, String> {
         let key = self
-            .seal
-            .open(WRAP_AAD, wrapped)
+            .cipher
+            .decrypt(WRAP_AAD, wrapped)
             .map_err(|e| e.to_string())?;
         let key = key[..]
             .try_into()

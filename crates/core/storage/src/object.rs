@@ -13,7 +13,7 @@ use std::ops::Range;
 use bytes::{Buf as _, BufMut as _, Bytes};
 
 use crate::blocks::BlockRecords;
-use crate::seal::Seal;
+use crate::cipher::Cipher;
 
 const MAGIC: &[u8; 8] = b"LVDTIER1";
 const CHUNKS_MAX: usize = 32;
@@ -48,10 +48,10 @@ pub struct Chunk {
 }
 
 /// Encodes the records from position `first` on as the object `id`. Returns the object and its header's checksum.
-pub fn encode(id: u64, mut first: u64, records: &[Bytes], seal: Option<&Seal>) -> (Bytes, u32) {
+pub fn encode(id: u64, mut first: u64, records: &[Bytes], cipher: Option<&Cipher>) -> (Bytes, u32) {
     let total: usize = records.iter().map(|r| LENGTH_BYTES + r.len()).sum();
     let chunk_bytes = CHUNK_BYTES.max(total.div_ceil(CHUNKS_MAX));
-    let mut out = Vec::with_capacity(HEADER_BYTES + total + CHUNKS_MAX * Seal::OVERHEAD_BYTES);
+    let mut out = Vec::with_capacity(HEADER_BYTES + total + CHUNKS_MAX * Cipher::OVERHEAD_BYTES);
     out.resize(HEADER_BYTES, 0);
     let mut header = MAGIC.to_vec();
     let mut records = records.iter().peekable();
@@ -62,11 +62,11 @@ pub fn encode(id: u64, mut first: u64, records: &[Bytes], seal: Option<&Seal>) -
             out.put_slice(record);
             count += 1;
         }
-        if let Some(seal) = seal {
+        if let Some(cipher) = cipher {
             let mut nonce = [0; 12];
             nonce[..8].copy_from_slice(&id.to_le_bytes());
             nonce[8..].copy_from_slice(&(start as u32).to_le_bytes());
-            let encrypted = seal.seal_with_nonce(nonce, &first.to_le_bytes(), &out[start..]);
+            let encrypted = cipher.encrypt_with_nonce(nonce, &first.to_le_bytes(), &out[start..]);
             out.truncate(start);
             out.put_slice(&encrypted);
         }
@@ -131,12 +131,12 @@ impl Chunk {
     pub fn decode(
         &self,
         mut bytes: Bytes,
-        seal: Option<&Seal>,
+        cipher: Option<&Cipher>,
     ) -> Result<BlockRecords, ObjectError> {
         const INVALID: ObjectError = ObjectError::Corrupt("invalid record length");
         self.verify(&bytes)?;
-        if let Some(seal) = seal {
-            let decrypted = seal.open(&self.first.to_le_bytes(), &bytes);
+        if let Some(cipher) = cipher {
+            let decrypted = cipher.decrypt(&self.first.to_le_bytes(), &bytes);
             bytes = decrypted.map_err(|_| ObjectError::Corrupt("decryption failed"))?;
         }
         let mut records = Vec::new();
@@ -162,12 +162,12 @@ mod tests {
         bytes: &[u8],
         encoded: &(Bytes, u32),
         count: u64,
-        seal: Option<&Seal>,
+        cipher: Option<&Cipher>,
     ) -> Result<Vec<(u64, Bytes)>, ObjectError> {
         let mut records = Vec::new();
         for chunk in decode_header(bytes, encoded.1, encoded.0.len(), 5..5 + count)? {
             let stored = bytes.get(chunk.range.clone()).unwrap_or_default();
-            records.extend_from_slice(&chunk.decode(Bytes::copy_from_slice(stored), seal)?);
+            records.extend_from_slice(&chunk.decode(Bytes::copy_from_slice(stored), cipher)?);
         }
         Ok(records)
     }
@@ -198,15 +198,15 @@ mod tests {
 
     #[test]
     fn encryption_is_deterministic_and_needs_the_key() {
-        let (seal, records) = (Seal::new(&[1; 32]), [Bytes::from("a secret")]);
-        let encoded = encode(9, 5, &records, Some(&seal));
-        assert_eq!(encode(9, 5, &records, Some(&seal)), encoded);
+        let (cipher, records) = (Cipher::new(&[1; 32]), [Bytes::from("a secret")]);
+        let encoded = encode(9, 5, &records, Some(&cipher));
+        assert_eq!(encode(9, 5, &records, Some(&cipher)), encoded);
         assert!(!encoded.0.windows(6).any(|window| window == b"secret"));
         assert_eq!(
-            decode(&encoded.0, &encoded, 1, Some(&seal)).unwrap()[0].1,
+            decode(&encoded.0, &encoded, 1, Some(&cipher)).unwrap()[0].1,
             records[0]
         );
-        assert!(decode(&encoded.0, &encoded, 1, Some(&Seal::new(&[2; 32]))).is_err());
+        assert!(decode(&encoded.0, &encoded, 1, Some(&Cipher::new(&[2; 32]))).is_err());
     }
 
     #[test]

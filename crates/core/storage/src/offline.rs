@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use crate::identity::LOCK_FILE;
 use crate::{
-    BlockError, BlockId, BlockOptions, BlockRecords, BlockStore, CheckpointStore, DataDir,
-    DataDirError, LogOptions, LogStore, MasterKeys, NodeFile, Seal, Work, encrypt, private,
+    BlockError, BlockId, BlockOptions, BlockRecords, BlockStore, CheckpointStore, Cipher, DataDir,
+    DataDirError, LogOptions, LogStore, MasterKeys, NodeFile, Work, encrypt, private,
 };
 
 /// A stopped node's directory. No node can start on it while this value exists.
@@ -20,7 +20,7 @@ pub struct OfflineDir {
     pub path: PathBuf,
     /// The content of `node.json`.
     pub node: NodeFile,
-    seal: Option<Arc<Seal>>,
+    cipher: Option<Arc<Cipher>>,
     _lock: Option<File>,
 }
 
@@ -59,11 +59,12 @@ impl OfflineDir {
             }
             Err(error) => return Err(io::Error::other(error)),
         };
-        let seal = MasterKeys::seal(keys, node.encryption.as_ref()).map_err(io::Error::other)?;
+        let cipher =
+            MasterKeys::cipher(keys, node.encryption.as_ref()).map_err(io::Error::other)?;
         Ok(Self {
             path: path.to_owned(),
             node,
-            seal,
+            cipher,
             _lock: lock,
         })
     }
@@ -76,7 +77,7 @@ impl OfflineDir {
                 .path
                 .join(encrypt::WORK_DIR)
                 .join(store_dir.file_name().unwrap_or_default());
-            if self.seal.is_some() && copy.exists() {
+            if self.cipher.is_some() && copy.exists() {
                 copy
             } else {
                 store_dir
@@ -99,12 +100,12 @@ impl OfflineDir {
         }
         let log_options = LogOptions {
             prefill_bytes: 0,
-            ..LogOptions::sealed_with(self.seal.clone())
+            ..LogOptions::with_cipher(self.cipher.clone())
         };
         let block_options = BlockOptions {
             cache_bytes: 0,
             work: Work::OnCall,
-            ..BlockOptions::sealed_with(self.seal.clone())
+            ..BlockOptions::with_cipher(self.cipher.clone())
         };
         let log = LogStore::open(&log_copy, log_options).map_err(|error| match error {
             crate::LogOpenError::Damaged { reason, .. } => io::Error::other(format!(
@@ -115,7 +116,7 @@ impl OfflineDir {
         let checkpoints = CheckpointStore::open(&checkpoints_copy).map_err(io::Error::other)?;
         Ok(OfflineStores {
             log,
-            checkpoints: checkpoints.sealed_with(self.seal.clone()),
+            checkpoints: checkpoints.with_cipher(self.cipher.clone()),
             blocks: BlockStore::open(&blocks, block_options)?,
         })
     }

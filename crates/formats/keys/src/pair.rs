@@ -150,24 +150,24 @@ impl<'p> Pair<'p> {
     /// The plaintext is too long, or the key is not an RSA key.
     pub fn encrypt(&self, with_sha1: bool, text: &[u8]) -> Result<Vec<u8>, Refused> {
         let key = self.rsa()?.to_public_key();
-        let sealed = if with_sha1 {
+        let ciphertext = if with_sha1 {
             key.oaep_encrypt::<Sha1>(text)
         } else {
             key.oaep_encrypt::<Sha256>(text)
         };
-        sealed.map_err(refused)
+        ciphertext.map_err(refused)
     }
 
     /// Decrypts an RSA-OAEP ciphertext.
     ///
     /// # Errors
     /// The ciphertext is invalid for this key.
-    pub fn decrypt(&self, with_sha1: bool, sealed: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn decrypt(&self, with_sha1: bool, ciphertext: &[u8]) -> Result<Vec<u8>, Refused> {
         let key = self.rsa()?;
         let text = if with_sha1 {
-            key.oaep_decrypt::<Sha1>(sealed)
+            key.oaep_decrypt::<Sha1>(ciphertext)
         } else {
-            key.oaep_decrypt::<Sha256>(sealed)
+            key.oaep_decrypt::<Sha256>(ciphertext)
         };
         text.map_err(refused)
     }

@@ -52,9 +52,9 @@ fn rsa_signs_and_encrypts() {
         }
     }
     for (with_sha1, longest) in [(true, 214), (false, 190)] {
-        let sealed = pair.encrypt(with_sha1, &vec![7; longest]).unwrap();
-        assert_eq!(pair.decrypt(with_sha1, &sealed), Ok(vec![7; longest]));
-        assert_eq!(pair.decrypt(!with_sha1, &sealed), Err(Refused));
+        let ciphertext = pair.encrypt(with_sha1, &vec![7; longest]).unwrap();
+        assert_eq!(pair.decrypt(with_sha1, &ciphertext), Ok(vec![7; longest]));
+        assert_eq!(pair.decrypt(!with_sha1, &ciphertext), Err(Refused));
         assert_eq!(pair.encrypt(with_sha1, &vec![7; longest + 1]), Err(Refused));
     }
 }

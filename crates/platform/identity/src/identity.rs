@@ -169,12 +169,12 @@ impl Identity {
         let transaction = Transaction::new(&values, AccountId::DEFAULT, now_ms);
         let found = match token {
             None => transaction.principal_of_key(access_key),
-            Some(sealed) => {
-                let opened = transaction.open_token(sealed);
-                let opened = opened.filter(|token| token.access_key == access_key)?;
-                let principal = transaction.principal_of_session(&opened);
+            Some(ciphertext) => {
+                let decrypted = transaction.decrypt_token(ciphertext);
+                let decrypted = decrypted.filter(|token| token.access_key == access_key)?;
+                let principal = transaction.principal_of_session(&decrypted);
                 principal.map(|principal| Principal {
-                    token: Some(sealed.to_owned()),
+                    token: Some(ciphertext.to_owned()),
                     ..principal
                 })
             }

@@ -372,7 +372,7 @@ impl Transaction<'_> {
         };
         let secret = self.secret();
         Session {
-            token: seal(&secret, &token).unwrap_or_default(),
+            token: encrypt(&secret, &token).unwrap_or_default(),
             access_key: token.access_key,
             secret: token.secret,
             expires_ms: token.expires_ms,
@@ -380,8 +380,8 @@ impl Transaction<'_> {
     }
 
     /// Decrypts a session token. `None` unless this cluster issued it.
-    pub(crate) fn open_token(&self, token: &str) -> Option<SessionToken> {
-        open(&self.known_secret()?, token)
+    pub(crate) fn decrypt_token(&self, token: &str) -> Option<SessionToken> {
+        decrypt(&self.known_secret()?, token)
     }
 }
 
@@ -417,25 +417,25 @@ fn key_of(secret: &ClusterSecret) -> Option<LessSafeKey> {
         .map(LessSafeKey::new)
 }
 
-fn seal(secret: &ClusterSecret, token: &SessionToken) -> Option<String> {
+fn encrypt(secret: &ClusterSecret, token: &SessionToken) -> Option<String> {
     let nonce: [u8; NONCE_LEN] = rand::random();
     let mut text = serde_json::to_vec(token).ok()?;
     let key = key_of(secret)?;
-    let sealed = key.seal_in_place_append_tag(
+    let ciphertext = key.seal_in_place_append_tag(
         Nonce::assume_unique_for_key(nonce),
         Aad::from(PURPOSE),
         &mut text,
     );
-    sealed.ok()?;
+    ciphertext.ok()?;
     Some(BASE64_STANDARD_NO_PAD.encode([&nonce[..], &text].concat()))
 }
 
-fn open(secret: &ClusterSecret, token: &str) -> Option<SessionToken> {
+fn decrypt(secret: &ClusterSecret, token: &str) -> Option<SessionToken> {
     let mut bytes = BASE64_STANDARD_NO_PAD
         .decode(token.trim_end_matches('='))
         .ok()?;
-    let (nonce, sealed) = bytes.split_at_mut_checked(NONCE_LEN)?;
+    let (nonce, ciphertext) = bytes.split_at_mut_checked(NONCE_LEN)?;
     let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-    let text = key_of(secret)?.open_in_place(nonce, Aad::from(PURPOSE), sealed);
+    let text = key_of(secret)?.open_in_place(nonce, Aad::from(PURPOSE), ciphertext);
     serde_json::from_slice(text.ok()?).ok()
 }

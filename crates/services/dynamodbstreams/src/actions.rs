@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use levada_engine::RELEASE_FORMAT;
 use levada_host::auth::access::AccessRequest;
 use levada_host::auth::resource::Arn;
-use levada_host::seal::{Fields, Kind};
+use levada_host::signed_tokens::{Fields, Kind};
 use levada_host::table_streams::{ChangeEvent, TableStream};
 use levada_host::{Context, Failure};
 use levada_wire::{AwsError, Encoded};
@@ -193,8 +193,8 @@ fn iterator(cx: Context<'_>, stream: &TableStream, position: u64) -> String {
         .map(u64::to_be_bytes)
         .concat();
     fields.extend(stream.arn().bytes());
-    let signer = cx.host.seal();
-    signer.seal(Kind::TableShardIterator, &fields)
+    let signer = cx.host.token_signer();
+    signer.sign(Kind::TableShardIterator, &fields)
 }
 
 /// Checks that the request has exactly the members that its iterator type requires.
@@ -279,8 +279,8 @@ struct Records<'a> {
 async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<Encoded, Failure> {
     let fields = cx
         .host
-        .seal()
-        .open(Kind::TableShardIterator, &input.shard_iterator)
+        .token_signer()
+        .verify(Kind::TableShardIterator, &input.shard_iterator)
         .unwrap_or_default();
     let mut fields = Fields(&fields);
     let (Some(issued_ms), Some(epoch), Some(position), Some(arn)) =

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_replica::proto::SnapshotChunk;
-use levada_storage::{Seal, WrappedKey, private};
+use levada_storage::{Cipher, WrappedKey, private};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
@@ -234,19 +234,24 @@ impl Manifest {
 /// frames.
 pub struct Framer {
     summary: FileSummary,
-    seal: Option<Arc<Seal>>,
+    cipher: Option<Arc<Cipher>>,
 }
 
 impl Framer {
     /// Starts the file named `file`, which is encrypted if `cipher` is set.
-    pub fn new(file: String, partition: u32, applied_index: u64, seal: Option<Arc<Seal>>) -> Self {
+    pub fn new(
+        file: String,
+        partition: u32,
+        applied_index: u64,
+        cipher: Option<Arc<Cipher>>,
+    ) -> Self {
         let summary = FileSummary {
             partition,
             file,
             applied_index,
             ..FileSummary::default()
         };
-        Self { summary, seal }
+        Self { summary, cipher }
     }
 
     /// Encodes a chunk from the node. Returns the frame's header and body.
@@ -259,8 +264,8 @@ impl Framer {
                 "the node returned an empty backup chunk".into(),
             ));
         }
-        let chunk = match &self.seal {
-            Some(seal) => seal.seal(&associated_data(&self.summary), &chunk),
+        let chunk = match &self.cipher {
+            Some(cipher) => cipher.encrypt(&associated_data(&self.summary), &chunk),
             None => chunk,
         };
         let length = u32::try_from(chunk.len()).map_err(|_| {
@@ -309,7 +314,7 @@ impl PartitionWriter {
         dir: &Path,
         partition: u32,
         applied_index: u64,
-        seal: Option<Arc<Seal>>,
+        cipher: Option<Arc<Cipher>>,
     ) -> Result<Self, BackupError> {
         let name = format!("partition-{partition}.backup");
         let path = dir.join(&name);
@@ -318,7 +323,7 @@ impl PartitionWriter {
         Ok(Self {
             path,
             file: BufWriter::new(file),
-            framer: Framer::new(name, partition, applied_index, seal),
+            framer: Framer::new(name, partition, applied_index, cipher),
         })
     }
 
@@ -354,14 +359,14 @@ pub(super) struct PartitionReader {
     file: BufReader<Box<dyn Read + Send>>,
     expected: FileSummary,
     found: FileSummary,
-    seal: Option<Arc<Seal>>,
+    cipher: Option<Arc<Cipher>>,
 }
 
 impl PartitionReader {
     pub(super) fn open(
         from: &dyn Source,
         summary: &FileSummary,
-        seal: Option<Arc<Seal>>,
+        cipher: Option<Arc<Cipher>>,
     ) -> Result<Self, BackupError> {
         let path = from.location().join(&summary.file);
         let file = from.open(&summary.file).map_err(|e| match e.kind() {
@@ -381,7 +386,7 @@ impl PartitionReader {
                 blocks: 0,
                 ..summary.clone()
             },
-            seal,
+            cipher,
         })
     }
 
@@ -405,9 +410,9 @@ impl PartitionReader {
         if crc32c::crc32c(&chunk) != number(crc) {
             return Err(self.damaged("checksum mismatch"));
         }
-        let chunk = match &self.seal {
-            Some(seal) => seal
-                .open(&context, &chunk)
+        let chunk = match &self.cipher {
+            Some(cipher) => cipher
+                .decrypt(&context, &chunk)
                 .map_err(|e| self.damaged(&e.to_string()))?,
             None => chunk,
         };
@@ -487,20 +492,20 @@ mod tests {
     #[test]
     fn encrypted_file_is_readable_only_with_its_key() {
         let dir = tempfile::tempdir().unwrap();
-        let seal = |byte| Some(Arc::new(Seal::new(&[byte; 32])));
-        let mut writer = PartitionWriter::create(dir.path(), 3, 17, seal(1)).unwrap();
+        let cipher = |byte| Some(Arc::new(Cipher::new(&[byte; 32])));
+        let mut writer = PartitionWriter::create(dir.path(), 3, 17, cipher(1)).unwrap();
         writer.add(chunk("a secret").into()).unwrap();
         writer.add(chunk("another").into()).unwrap();
         let summary = writer.finish().unwrap();
         let bytes = std::fs::read(dir.path().join(&summary.file)).unwrap();
         assert!(!bytes.windows(8).any(|w| w == b"a secret"));
-        let read = |seal| {
-            let mut reader = PartitionReader::open(&dir.path().to_owned(), &summary, seal)?;
+        let read = |cipher| {
+            let mut reader = PartitionReader::open(&dir.path().to_owned(), &summary, cipher)?;
             while reader.next()?.is_some() {}
             Ok::<_, BackupError>(())
         };
-        read(seal(1)).unwrap();
-        assert!(read(seal(2)).is_err() && read(None).is_err());
+        read(cipher(1)).unwrap();
+        assert!(read(cipher(2)).is_err() && read(None).is_err());
     }
 
     #[test]

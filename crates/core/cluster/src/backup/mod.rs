@@ -30,7 +30,7 @@ pub use files::{
 };
 pub use gaps::Gaps;
 pub use history::{Completion, Kind};
-pub use levada_storage::{Seal, WrappedKey};
+pub use levada_storage::{Cipher, WrappedKey};
 pub use partition_restore::{Restored, Target};
 pub use recover::recover;
 pub use recovery_report::{Origin, Recovered, RecoveredPartition};

@@ -89,12 +89,12 @@ impl NewCluster {
     }
 
     fn write(mut self, data: &mut DataDir) -> Result<Created, BackupError> {
-        let seal = data.seal().cloned();
-        let log = LogStore::open(&data.log_path(), LogOptions::sealed_with(seal.clone()))
+        let cipher = data.cipher().cloned();
+        let log = LogStore::open(&data.log_path(), LogOptions::with_cipher(cipher.clone()))
             .map_err(failed)?;
         let checkpoints = CheckpointStore::open(&data.checkpoints_path())
             .map_err(failed)?
-            .sealed_with(seal);
+            .with_cipher(cipher);
         let inconsistencies = Partition::reconcile(&mut self.partitions, self.is_cut);
         for (partition, sealed) in
             Partition::start_epoch(&mut self.partitions, levada_types::clock::wall())
@@ -161,7 +161,7 @@ fn build(
     fill: &mut Fill<'_>,
 ) -> Result<Created, BackupError> {
     data.unlock(keys).map_err(failed)?;
-    let options = BlockOptions::sealed_with(data.seal().cloned());
+    let options = BlockOptions::with_cipher(data.cipher().cloned());
     let mut new = NewCluster {
         cluster: rand::random::<u64>().max(1),
         dir: data.path().to_owned(),

@@ -9,7 +9,7 @@ use super::partition_restore::{PartitionRestore, Restored, Target};
 /// Restores the backup in `from`. Blocks the thread.
 pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, BackupError> {
     let manifest = Manifest::read(from)?;
-    let seal = MasterKeys::seal(target.keys, manifest.encryption.as_ref())
+    let cipher = MasterKeys::cipher(target.keys, manifest.encryption.as_ref())
         .map_err(|e| BackupError::Failed(format!("{}: {e}", from.location().display())))?;
     target.create(
         manifest.partitions.len(),
@@ -17,7 +17,7 @@ pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, Backu
         manifest.is_cut(),
         |number, new| {
             let summary = &manifest.partitions[number];
-            let mut reader = PartitionReader::open(from, summary, seal.clone())?;
+            let mut reader = PartitionReader::open(from, summary, cipher.clone())?;
             // All rows precede the first block.
             let (mut rows, mut blocks) = (Vec::new(), Vec::new());
             while blocks.is_empty()

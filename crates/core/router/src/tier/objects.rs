@@ -6,7 +6,7 @@ use bytes::Bytes;
 use levada_engine::ObjectKey;
 use levada_engine::proto::TieredObject;
 use levada_storage::object::{self, Chunk, ObjectError};
-use levada_storage::{BlockRecords, Seal};
+use levada_storage::{BlockRecords, Cipher};
 use levada_types::boxed;
 
 use super::store::{TierError, TierStore, request};
@@ -22,8 +22,8 @@ pub fn pack(
     key: Option<ObjectKey>,
     records: &[Bytes],
 ) -> (TieredObject, Bytes) {
-    let seal = key.as_ref().map(Seal::new);
-    let (bytes, checksum) = object::encode(object.id, object.first, records, seal.as_ref());
+    let cipher = key.as_ref().map(Cipher::new);
+    let (bytes, checksum) = object::encode(object.id, object.first, records, cipher.as_ref());
     let object = TieredObject {
         last: object.first + records.len() as u64 - 1,
         bytes: bytes.len() as u32,
@@ -52,8 +52,8 @@ pub(super) fn decode_chunk(
     chunk: &Chunk,
     bytes: Bytes,
 ) -> Result<BlockRecords, ObjectError> {
-    let seal = key.as_ref().filter(|_| object.encrypted).map(Seal::new);
-    chunk.decode(bytes, seal.as_ref())
+    let cipher = key.as_ref().filter(|_| object.encrypted).map(Cipher::new);
+    chunk.decode(bytes, cipher.as_ref())
 }
 
 pub(super) fn verified_chunks(

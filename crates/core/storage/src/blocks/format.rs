@@ -17,7 +17,7 @@ use bytes::Bytes;
 use levada_types::PartitionId;
 
 use super::block::{BlockId, BlockRecords};
-use crate::seal::Seal;
+use crate::cipher::Cipher;
 
 /// Blocks start at multiples of this, the smallest disk sector size.
 pub(super) const ALIGNMENT: u64 = 512;
@@ -161,7 +161,7 @@ pub(super) fn encode(
     id: BlockId,
     records: &[(u64, Bytes)],
     link: Option<Link>,
-    seal: Option<&Seal>,
+    cipher: Option<&Cipher>,
 ) -> Header {
     let begin = out.len();
     out.resize(begin + HEADER_LEN, 0);
@@ -177,10 +177,10 @@ pub(super) fn encode(
     for (_, record) in records {
         out.extend_from_slice(record);
     }
-    if let Some(seal) = seal {
-        let sealed = seal.seal(&associated_data(id), &out[table..]);
+    if let Some(cipher) = cipher {
+        let ciphertext = cipher.encrypt(&associated_data(id), &out[table..]);
         out.truncate(table);
-        out.extend_from_slice(&sealed);
+        out.extend_from_slice(&ciphertext);
     }
     let header = Header {
         id,
@@ -199,7 +199,7 @@ pub(super) fn encode(
 pub(super) fn decode_payload(
     header: &Header,
     payload: &Bytes,
-    seal: Option<&Seal>,
+    cipher: Option<&Cipher>,
 ) -> Result<BlockRecords, String> {
     if payload.len() as u64 != header.payload_len {
         return Err(format!(
@@ -216,9 +216,9 @@ pub(super) fn decode_payload(
         ));
     }
     let payload = &payload.slice(header.link.map_or(0, |_| LINK_LEN).min(payload.len())..);
-    let opened = seal.map(|seal| seal.open(&associated_data(header.id), payload));
-    let opened = opened.transpose().map_err(|e| e.to_string())?;
-    let payload = opened.as_ref().unwrap_or(payload);
+    let decrypted = cipher.map(|cipher| cipher.decrypt(&associated_data(header.id), payload));
+    let decrypted = decrypted.transpose().map_err(|e| e.to_string())?;
+    let payload = decrypted.as_ref().unwrap_or(payload);
     // The checksum matches, so only a bug in the writer could make the rest invalid. It is still checked.
     let mismatch = || "the block's record index does not match its length".to_owned();
     let count = header.count as usize;
@@ -275,14 +275,14 @@ mod tests {
 
     #[test]
     fn encrypted_block_hides_plaintext_and_round_trips() {
-        let seal = Seal::new(&[1; 32]);
+        let cipher = Cipher::new(&[1; 32]);
         let mut out = Vec::new();
         let records = [(100, Bytes::from_static(b"a secret"))];
-        let header = encode(&mut out, 42, 5, ID, &records, None, Some(&seal));
+        let header = encode(&mut out, 42, 5, ID, &records, None, Some(&cipher));
         assert!(!out.windows(8).any(|w| w == b"a secret"));
         let payload = Bytes::from(out).slice(HEADER_LEN..HEADER_LEN + header.payload_len as usize);
         assert_eq!(
-            decode_payload(&header, &payload, Some(&seal)).unwrap()[..],
+            decode_payload(&header, &payload, Some(&cipher)).unwrap()[..],
             records
         );
         assert!(decode_payload(&header, &payload, None).is_err());

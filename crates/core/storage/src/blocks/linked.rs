@@ -22,9 +22,9 @@ use levada_types::PartitionId;
 use super::block::BlockRecords;
 use super::format::Link;
 use super::segment::SegmentFile;
+use crate::cipher::Cipher;
 use crate::log::location::{Location, LogFile};
 use crate::log::{LogEntry, Origin, decrypt_entry};
-use crate::seal::Seal;
 
 /// Maximum number of spans. Each costs a read, so a more fragmented block is copied instead.
 const SPANS_MAX: usize = 32;
@@ -139,7 +139,7 @@ impl EntryCache {
 pub(super) struct Reader<'a> {
     pub(super) partition: PartitionId,
     pub(super) file: &'a SegmentFile,
-    pub(super) seal: Option<&'a Seal>,
+    pub(super) cipher: Option<&'a Cipher>,
     pub(super) cache: &'a EntryCache,
 }
 
@@ -182,12 +182,12 @@ impl Reader<'_> {
             table.try_get_u64()?,
         );
         let range: Range<usize> = table.try_get_u32()? as usize..table.try_get_u32()? as usize;
-        let Some(seal) = self.seal else {
+        let Some(cipher) = self.cipher else {
             return self.file.read(offset + range.start as u64, range.len());
         };
         let entry = self.cache.get_or_read((self.file.salt, offset), || {
             let bytes = self.file.read(offset, len as usize)?;
-            decrypt_entry(self.partition, LogEntry { index, bytes }, seal)
+            decrypt_entry(self.partition, LogEntry { index, bytes }, cipher)
         })?;
         Ok(entry.slice_ref(entry.get(range).ok_or_else(out_of_range)?))
     }

@@ -45,11 +45,11 @@ pub use stats::BlockStats;
 pub use verify::{VerifiedBlocks, verify};
 
 use crate::Work;
+use crate::cipher::Cipher;
 use crate::disk::{Disk, RealDisk};
 use crate::fatal::{FatalHook, abort_process};
 use crate::log::Origin;
 use crate::log::location::is_linked;
-use crate::seal::Seal;
 use crate::space::Headroom;
 use index::{Found, Index};
 use linked::EntryCache;
@@ -130,14 +130,14 @@ pub struct BlockOptions {
     /// Which thread writes. With [`WorkMode::Manual`], a call that waits for a sync does the work itself.
     pub work: Work,
     /// The cipher for payloads, if encryption is enabled.
-    pub seal: Option<Arc<Seal>>,
+    pub cipher: Option<Arc<Cipher>>,
 }
 
 impl BlockOptions {
     /// The default options with the given cipher.
-    pub fn sealed_with(seal: Option<Arc<Seal>>) -> Self {
+    pub fn with_cipher(cipher: Option<Arc<Cipher>>) -> Self {
         Self {
-            seal,
+            cipher,
             ..Self::default()
         }
     }
@@ -156,7 +156,7 @@ impl Default for BlockOptions {
             fatal: abort_process(),
             disk: Arc::new(RealDisk),
             work: Work::OnThreads,
-            seal: None,
+            cipher: None,
         }
     }
 }
@@ -200,7 +200,8 @@ impl BlockStore {
     /// Opens the store in `dir`, which must exist, and scans its segments.
     pub fn open(dir: &Path, options: BlockOptions) -> io::Result<Self> {
         let open_files = OpenFiles::new(options.disk.clone(), options.open_files_max);
-        let (index, damaged) = scan::scan(dir, &open_files, options.seal.as_deref(), options.work)?;
+        let (index, damaged) =
+            scan::scan(dir, &open_files, options.cipher.as_deref(), options.work)?;
         let shared = Arc::new(Shared {
             dir: dir.to_owned(),
             options,
@@ -391,8 +392,11 @@ impl BlockStore {
         if let Some(records) = self.resident_block(id) {
             return Ok(Some(records));
         }
-        let (seal, decrypted) = (self.shared.options.seal.as_deref(), &self.shared.decrypted);
-        let records = match scan::read_block(id, &location, seal, decrypted) {
+        let (cipher, decrypted) = (
+            self.shared.options.cipher.as_deref(),
+            &self.shared.decrypted,
+        );
+        let records = match scan::read_block(id, &location, cipher, decrypted) {
             Ok(records) => records,
             Err(_) if !self.shared.index().is_at(&location) => return Ok(None),
             Err(error) => {

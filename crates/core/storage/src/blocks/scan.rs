@@ -16,7 +16,7 @@ use super::open_files::OpenFiles;
 use super::segment::{BlockLocation, Segment, SegmentFile};
 use super::{BlockError, BlockId, BlockRecords};
 use crate::Work;
-use crate::seal::Seal;
+use crate::cipher::Cipher;
 
 /// Bytes per read while searching for the next block after a corrupt header.
 const RESYNC_BYTES: usize = 1 << 20;
@@ -59,7 +59,7 @@ struct Scanned {
 pub(super) fn scan(
     dir: &Path,
     open_files: &Arc<OpenFiles>,
-    seal: Option<&Seal>,
+    cipher: Option<&Cipher>,
     work: Work,
 ) -> io::Result<(Index, u64)> {
     let mut segments = open_segments(dir, open_files)?;
@@ -100,7 +100,7 @@ pub(super) fn scan(
         index.next_sequence = index.next_sequence.max(newest + 1);
         let intact = match copies.len() {
             0 | 1 => None,
-            _ => newest_intact(id, &copies, seal)?,
+            _ => newest_intact(id, &copies, cipher)?,
         };
         let chosen = intact.unwrap_or(copies.len() - 1);
         index.add_found(copies.swap_remove(chosen));
@@ -111,10 +111,10 @@ pub(super) fn scan(
 fn newest_intact(
     id: BlockId,
     copies: &[BlockLocation],
-    seal: Option<&Seal>,
+    cipher: Option<&Cipher>,
 ) -> io::Result<Option<usize>> {
     for (n, location) in copies.iter().enumerate().rev() {
-        match read_block(id, location, seal, &EntryCache::default()) {
+        match read_block(id, location, cipher, &EntryCache::default()) {
             Ok(_) => return Ok(Some(n)),
             Err(error) if error.is_out_of_descriptors() => return Err(io::Error::other(error)),
             Err(_) => {}
@@ -229,17 +229,17 @@ fn next_header(file: &SegmentFile, mut offset: u64, size: u64) -> io::Result<u64
 pub(super) fn read_block(
     id: BlockId,
     location: &BlockLocation,
-    seal: Option<&Seal>,
+    cipher: Option<&Cipher>,
     cache: &EntryCache,
 ) -> Result<BlockRecords, BlockError> {
-    let stored = read_stored(id, location, seal)?;
+    let stored = read_stored(id, location, cipher)?;
     let Some(((_, file), link)) = location.linked.as_ref().zip(location.header.link) else {
         return Ok(stored);
     };
     let reader = linked::Reader {
         partition: id.partition,
         file,
-        seal,
+        cipher,
         cache,
     };
     reader.read(&stored, link).map_err(|source| {
@@ -259,7 +259,7 @@ pub(super) fn read_block(
 pub(super) fn read_stored(
     id: BlockId,
     location: &BlockLocation,
-    seal: Option<&Seal>,
+    cipher: Option<&Cipher>,
 ) -> Result<BlockRecords, BlockError> {
     let path = || location.file.path.clone();
     let corrupt = |reason| BlockError::Corrupt {
@@ -284,7 +284,7 @@ pub(super) fn read_stored(
         ));
     }
     let payload = bytes.split_off(HEADER_LEN);
-    decode_payload(&location.header, &payload, seal).map_err(corrupt)
+    decode_payload(&location.header, &payload, cipher).map_err(corrupt)
 }
 
 #[cfg(test)]

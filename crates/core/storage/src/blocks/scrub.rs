@@ -30,8 +30,8 @@ impl BlockStore {
             };
         };
         let result = self.enter_files(&location, reader).and_then(|()| {
-            let seal = self.shared.options.seal.as_deref();
-            scan::read_block(id, &location, seal, &reader.decrypted)
+            let cipher = self.shared.options.cipher.as_deref();
+            scan::read_block(id, &location, cipher, &reader.decrypted)
         });
         // The block may have been dropped or rewritten during the read, and its old file deleted.
         let is_current = || current_location().is_some_and(|now| now.header == location.header);

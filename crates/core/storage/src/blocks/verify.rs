@@ -13,8 +13,8 @@ use super::linked::EntryCache;
 use super::open_files::OpenFiles;
 use super::{BlockId, scan};
 use crate::Work;
+use crate::cipher::Cipher;
 use crate::disk::RealDisk;
-use crate::seal::Seal;
 
 /// The result of verifying a directory of blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,9 +26,9 @@ pub struct VerifiedBlocks {
 }
 
 /// Reads and verifies all blocks of a directory. Blocks the thread until every file has been read.
-pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
+pub fn verify(dir: &Path, cipher: Option<&Cipher>) -> io::Result<VerifiedBlocks> {
     let open_files = OpenFiles::new(Arc::new(RealDisk), Budget::current().cached_files);
-    let (mut index, _) = scan::scan(dir, &open_files, seal, Work::OnThreads)?;
+    let (mut index, _) = scan::scan(dir, &open_files, cipher, Work::OnThreads)?;
     let mut verified = VerifiedBlocks::default();
     let ids: Vec<BlockId> = index
         .partitions()
@@ -40,7 +40,7 @@ pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
         let Found::OnDisk { location, .. } = index.find(id) else {
             continue;
         };
-        match scan::read_block(id, &location, seal, &cache) {
+        match scan::read_block(id, &location, cipher, &cache) {
             Ok(_) => {
                 verified.whole.insert(id);
             }

@@ -268,7 +268,7 @@ impl Writer {
                 block.id,
                 &form.records,
                 form.link,
-                self.shared.options.seal.as_deref(),
+                self.shared.options.cipher.as_deref(),
             );
             locations.push(BlockLocation {
                 segment: number,

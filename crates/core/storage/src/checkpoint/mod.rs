@@ -38,7 +38,7 @@ use difference::{Difference, Row, in_order};
 use row::{MANIFEST_KEY, Manifest, ROW_PREFIX, RowsCrc};
 use sync::DirectorySync;
 
-use crate::seal::{Seal, SealError};
+use crate::cipher::{Cipher, CipherError};
 
 /// Size of sled's page cache. No client request reads from it.
 const SLED_CACHE_BYTES: u64 = 32 << 20;
@@ -187,7 +187,7 @@ pub struct CheckpointStore {
     files: Mutex<DirectorySync>,
     /// The cipher for rows, if encryption is enabled. Manifests are not encrypted: they hold only numbers and member
     /// addresses.
-    seal: Option<Arc<Seal>>,
+    cipher: Option<Arc<Cipher>>,
     /// Tree names of the generations found to be damaged. A save overwrites these before an intact one.
     damaged: Mutex<BTreeSet<IVec>>,
     /// The newest generation that was loaded or saved for each partition. A verification must find it on the disk.
@@ -238,7 +238,7 @@ impl CheckpointStore {
             saving: Mutex::new(()),
             scratch: Mutex::new(()),
             files: Mutex::new(files),
-            seal: None,
+            cipher: None,
             damaged: Mutex::default(),
             newest: Mutex::default(),
         })
@@ -246,29 +246,29 @@ impl CheckpointStore {
 
     /// Sets the cipher for rows. Existing rows must have been encrypted with the same cipher.
     #[must_use]
-    pub fn sealed_with(mut self, seal: Option<Arc<Seal>>) -> Self {
-        self.seal = seal;
+    pub fn with_cipher(mut self, cipher: Option<Arc<Cipher>>) -> Self {
+        self.cipher = cipher;
         self
     }
 
     /// Encrypts the rows, if encryption is enabled, and sorts them by stored key.
     fn stored<'a>(&self, partition: PartitionId, rows: &'a [Row]) -> Cow<'a, [Row]> {
-        let Some(seal) = &self.seal else {
+        let Some(cipher) = &self.cipher else {
             return in_order(rows);
         };
-        let seal_row = |(key, value): &Row| seal.seal_row(partition.0, (key, value));
-        let sealed: Vec<Row> = rows.iter().map(seal_row).collect();
-        Cow::Owned(in_order(&sealed).into_owned())
+        let encrypt_row = |(key, value): &Row| cipher.encrypt_row(partition.0, (key, value));
+        let encrypted: Vec<Row> = rows.iter().map(encrypt_row).collect();
+        Cow::Owned(in_order(&encrypted).into_owned())
     }
 
     /// Decrypts stored rows, if encryption is enabled. The result is sorted by key.
-    fn restored(&self, partition: PartitionId, rows: Vec<Row>) -> Result<Vec<Row>, SealError> {
-        let Some(seal) = &self.seal else {
+    fn restored(&self, partition: PartitionId, rows: Vec<Row>) -> Result<Vec<Row>, CipherError> {
+        let Some(cipher) = &self.cipher else {
             return Ok(rows);
         };
-        let open_row = |(key, value): Row| seal.open_row(partition.0, (&key, &value));
-        let opened: Result<Vec<Row>, _> = rows.into_iter().map(open_row).collect();
-        let mut rows = opened?;
+        let decrypt_row = |(key, value): Row| cipher.decrypt_row(partition.0, (&key, &value));
+        let decrypted: Result<Vec<Row>, _> = rows.into_iter().map(decrypt_row).collect();
+        let mut rows = decrypted?;
         rows.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         Ok(rows)
     }

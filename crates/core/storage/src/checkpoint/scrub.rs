@@ -76,7 +76,7 @@ impl CheckpointStore {
             }
             let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
             let new = Self::open(scratch).map_err(io::Error::other)?;
-            let new = new.sealed_with(self.seal.clone());
+            let new = new.with_cipher(self.cipher.clone());
             let stored = self.newest().clone();
             for (partition, age) in stored {
                 let (meta, rows) = capture(partition)?;

@@ -29,18 +29,18 @@ fn keys(current: u8, old: Option<u8>) -> MasterKeys {
     }
 }
 
-fn log_options(seal: Option<&Arc<Seal>>) -> LogOptions {
+fn log_options(cipher: Option<&Arc<Cipher>>) -> LogOptions {
     LogOptions {
         prefill_bytes: 0,
-        seal: seal.cloned(),
+        cipher: cipher.cloned(),
         ..LogOptions::default()
     }
 }
 
 /// Writes test data to each store.
 fn fill(dir: &DataDir) {
-    let seal = dir.seal();
-    let log = LogStore::open(&dir.log_path(), log_options(seal)).unwrap();
+    let cipher = dir.cipher();
+    let log = LogStore::open(&dir.log_path(), log_options(cipher)).unwrap();
     log.purge_through(P, 6);
     let entry = |index| LogEntry {
         index,
@@ -55,7 +55,7 @@ fn fill(dir: &DataDir) {
     );
     drop(log);
     let options = BlockOptions {
-        seal: seal.cloned(),
+        cipher: cipher.cloned(),
         ..BlockOptions::default()
     };
     let blocks = BlockStore::open(&dir.blocks_path(), options).unwrap();
@@ -71,27 +71,27 @@ fn fill(dir: &DataDir) {
         (Bytes::from_static(b"b"), Bytes::new()),
     ];
     checkpoints
-        .sealed_with(seal.cloned())
+        .with_cipher(cipher.cloned())
         .save(P, meta, &rows)
         .unwrap();
 }
 
 /// Asserts that the stores contain the data from `fill`.
 fn check(dir: &DataDir) {
-    let seal = dir.seal();
-    let log = LogStore::open(&dir.log_path(), log_options(seal)).unwrap();
+    let cipher = dir.cipher();
+    let log = LogStore::open(&dir.log_path(), log_options(cipher)).unwrap();
     assert_eq!((log.bounds(P), log.floor(P)), (Some((7, 8)), 7));
     assert_eq!(log.state(P, StateKey::VOTE).unwrap(), &b"vote"[..]);
     assert_eq!(log.read(P, 7..9, 1 << 20).unwrap()[1].bytes, SECRET);
     let options = BlockOptions {
-        seal: seal.cloned(),
+        cipher: cipher.cloned(),
         ..BlockOptions::default()
     };
     let blocks = BlockStore::open(&dir.blocks_path(), options).unwrap();
     assert_eq!(blocks.read(BLOCK, 5).unwrap(), SECRET);
     let checkpoints = CheckpointStore::open(&dir.checkpoints_path()).unwrap();
     let found = checkpoints
-        .sealed_with(seal.cloned())
+        .with_cipher(cipher.cloned())
         .load(P)
         .unwrap()
         .unwrap();
@@ -140,7 +140,7 @@ fn existing_data_is_encrypted_in_place_despite_interruptions() {
     copy(
         dir.path(),
         &stores,
-        &Arc::new(Seal::new(&[9; 32])),
+        &Arc::new(Cipher::new(&[9; 32])),
         &progress,
     )
     .unwrap();

@@ -17,7 +17,7 @@ use protobuf::{
 use raft_engine::MessageExt;
 
 use super::LogEntry;
-use crate::seal::Seal;
+use crate::cipher::Cipher;
 
 pub(super) const INDEX_LEN: usize = size_of::<u64>();
 
@@ -52,15 +52,15 @@ impl From<LogEntry> for Record {
 
 impl Record {
     /// Encrypts the payload, binding it to its region and index.
-    pub(super) fn seal(&mut self, region: u64, seal: &Seal) {
-        self.bytes = seal.seal(&associated_data(region, self.index), &self.bytes);
+    pub(super) fn encrypt(&mut self, region: u64, cipher: &Cipher) {
+        self.bytes = cipher.encrypt(&associated_data(region, self.index), &self.bytes);
     }
 
     /// The entry, decrypted if the log is encrypted.
-    pub(super) fn open(self, region: u64, seal: Option<&Seal>) -> io::Result<LogEntry> {
+    pub(super) fn decrypt(self, region: u64, cipher: Option<&Cipher>) -> io::Result<LogEntry> {
         let Self { index, bytes, .. } = self;
-        let bytes = match seal {
-            Some(seal) => seal.open(&associated_data(region, index), &bytes)?,
+        let bytes = match cipher {
+            Some(cipher) => cipher.decrypt(&associated_data(region, index), &bytes)?,
             None => bytes,
         };
         Ok(LogEntry { index, bytes })

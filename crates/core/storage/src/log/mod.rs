@@ -49,9 +49,9 @@ pub use stats::{LogStats, SYNC_BUCKETS_US};
 pub use tail::newest_file;
 
 use crate::Work;
+use crate::cipher::Cipher;
 use crate::disk::{Disk, RealDisk};
 use crate::fatal::{FatalHook, abort_process};
-use crate::seal::Seal;
 use engine_disk::EngineDisk;
 use entry::Record;
 use location::{LogFiles, TrackedEntry};
@@ -138,14 +138,14 @@ pub struct LogOptions {
     pub work: Work,
     /// The cipher for entries, if encryption is enabled. State values are not encrypted: they hold only numbers and
     /// member addresses.
-    pub seal: Option<Arc<Seal>>,
+    pub cipher: Option<Arc<Cipher>>,
 }
 
 impl LogOptions {
     /// The default options with the given cipher.
-    pub fn sealed_with(seal: Option<Arc<Seal>>) -> Self {
+    pub fn with_cipher(cipher: Option<Arc<Cipher>>) -> Self {
         Self {
-            seal,
+            cipher,
             ..Self::default()
         }
     }
@@ -163,7 +163,7 @@ impl Default for LogOptions {
             fatal: abort_process(),
             disk: Arc::new(RealDisk),
             work: Work::OnThreads,
-            seal: None,
+            cipher: None,
         }
     }
 }
@@ -192,7 +192,7 @@ struct Shared {
     stats: LogStats,
     slowness: Slowness,
     fatal: FatalHook,
-    seal: Option<Arc<Seal>>,
+    cipher: Option<Arc<Cipher>>,
     /// Set by [`LogStore::count_writes`].
     writes: OnceLock<Arc<AtomicU64>>,
     /// Set after the fatal hook was called: every later request fails.
@@ -264,10 +264,10 @@ fn region(partition: PartitionId) -> u64 {
 pub(crate) fn decrypt_entry(
     partition: PartitionId,
     entry: LogEntry,
-    seal: &Seal,
+    cipher: &Cipher,
 ) -> io::Result<Bytes> {
     Ok(Record::from(entry)
-        .open(region(partition), Some(seal))?
+        .decrypt(region(partition), Some(cipher))?
         .bytes)
 }
 

@@ -94,7 +94,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         stats,
         slowness: Slowness::default(),
         fatal: options.fatal,
-        seal: options.seal,
+        cipher: options.cipher,
         writes: std::sync::OnceLock::new(),
         dead: AtomicBool::new(false),
     })

@@ -187,7 +187,7 @@ fn serve_reads(shared: &Shared, requests: &Receiver<ReadRequest>) {
         let result = match read {
             Ok(Ok(_)) => records
                 .into_iter()
-                .map(|record| record.open(region, shared.seal.as_deref()))
+                .map(|record| record.decrypt(region, shared.cipher.as_deref()))
                 .collect(),
             Ok(Err(e)) => Err(read_error(e)),
             Err(panic) => Err(io::Error::new(

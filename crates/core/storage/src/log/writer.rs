@@ -245,9 +245,9 @@ fn add(
             if *overwrites {
                 batch.put(region, vec![KEY_END], NO_END.to_le_bytes().to_vec())?;
             }
-            if let Some(seal) = &shared.seal {
+            if let Some(cipher) = &shared.cipher {
                 for record in records.iter_mut() {
-                    record.seal(region, seal);
+                    record.encrypt(region, cipher);
                 }
             }
             batch.add_entries::<Records>(region, records)?;

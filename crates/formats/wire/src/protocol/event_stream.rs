@@ -51,15 +51,15 @@ pub fn frame(headers: &[(&str, &str)], payload: &[u8]) -> Result<Bytes, FrameToo
         let length = u32::try_from(length).map_err(|_| FrameTooLong)?;
         frame.extend_from_slice(&length.to_be_bytes());
     }
-    seal(&mut frame);
+    append_checksum(&mut frame);
     frame.extend_from_slice(&block);
     frame.extend_from_slice(payload);
-    seal(&mut frame);
+    append_checksum(&mut frame);
     Ok(frame.into())
 }
 
 /// Appends the CRC-32 of the frame's bytes so far.
-fn seal(frame: &mut Vec<u8>) {
+fn append_checksum(frame: &mut Vec<u8>) {
     frame.extend_from_slice(&crc32fast::hash(frame).to_be_bytes());
 }
 

@@ -150,7 +150,8 @@ impl levada_worker::Worker<Config> for Worker<'_> {
         match &mut progress.sealed {
             // An older release sealed the batch without an error key.
             Some(sealed) if sealed.error_key.is_none() => {
-                sealed.error_key = seal(&self.context.host, row, sealed.clone())?.error_key;
+                sealed.error_key =
+                    finalize_batch(&self.context.host, row, sealed.clone())?.error_key;
             }
             Some(_) => return Ok(Step::Send(progress, source)),
             None => {
@@ -174,7 +175,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
                     return Ok(Step::Idle);
                 };
                 self.attempts.reset();
-                progress.sealed = Some(seal(&self.context.host, row, batch)?);
+                progress.sealed = Some(finalize_batch(&self.context.host, row, batch)?);
             }
         }
         Ok(Step::Store(progress, version))
@@ -300,7 +301,7 @@ impl Worker<'_> {
                 next = *smaller;
             }
             Err(Stop::Blocked(_)) if output.is_outdated => {
-                next = seal(&self.context.host, row, next)?
+                next = finalize_batch(&self.context.host, row, next)?
             }
             Err(Stop::Blocked(reason) | Stop::Uncertain(reason)) => {
                 output.accepted(&[]);
@@ -326,7 +327,7 @@ impl Worker<'_> {
         else {
             return Ok(batch);
         };
-        let updated = seal(&self.context.host, &row, batch.clone())?;
+        let updated = finalize_batch(&self.context.host, &row, batch.clone())?;
         // Redshift can load the object that is already staged.
         let is_staged = batch.request_id.is_none()
             && (&batch.bucket, &batch.compression) == (&updated.bucket, &updated.compression);
@@ -427,7 +428,11 @@ fn enter_epoch(source: &Source, row: &DeliveryStream, progress: &mut Progress) -
 }
 
 /// Assigns new keys and the destination's current settings to the undelivered records of `batch`.
-fn seal(host: &Host, row: &DeliveryStream, mut batch: SealedBatch) -> Result<SealedBatch, String> {
+fn finalize_batch(
+    host: &Host,
+    row: &DeliveryStream,
+    mut batch: SealedBatch,
+) -> Result<SealedBatch, String> {
     let destination = Destination::new(&row.destination, &host.options.time_zones.current())?;
     let (name, version, key, oldest_ms) =
         (&row.name, row.version, &destination.key, batch.oldest_ms);

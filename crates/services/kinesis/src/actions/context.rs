@@ -10,7 +10,7 @@ use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
 use super::access::{self, Attached};
-use super::opaque_tokens::Seal;
+use super::opaque_tokens::TokenSigner;
 use super::refusal;
 use crate::codec::{
     Action, KinesisError, KinesisErrorKind, Shape, StreamArn, StreamReference, Values as _,
@@ -48,8 +48,8 @@ impl From<StreamRow> for Edit {
 
 impl Context<'_> {
     /// The key that authenticates this cluster's opaque tokens.
-    pub(super) fn seal(&self) -> Seal {
-        self.host.seal()
+    pub(super) fn token_signer(&self) -> TokenSigner {
+        self.host.token_signer()
     }
 
     /// The stream of a request that puts or reads records.

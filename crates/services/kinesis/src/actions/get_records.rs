@@ -15,9 +15,9 @@ pub(super) async fn call(
     cx: &Context<'_>,
     request: GetRecordsRequest,
 ) -> Result<GetRecordsResponse, Failure> {
-    let seal = cx.seal();
+    let signer = cx.token_signer();
     let text = request.shard_iterator.as_deref().unwrap_or_default();
-    let iterator = ShardIterator::open(&seal, text, cx.host.now_ms())?;
+    let iterator = ShardIterator::decode(&signer, text, cx.host.now_ms())?;
     // The iterator may have been issued to another caller, so the stream's policy is evaluated again.
     let arn = StreamArn {
         region: cx.caller.region.clone(),
@@ -89,7 +89,7 @@ pub(super) async fn call(
             issued_ms: cx.host.now_ms(),
             ..iterator.clone()
         };
-        next.seal(&seal)
+        next.encode(&signer)
     };
     let meaning = cx.host.encryption();
     Ok(GetRecordsResponse {

@@ -31,8 +31,8 @@ pub(super) async fn call(
         epoch: shard.epoch(),
         issued_ms: cx.host.now_ms(),
     };
-    let signer = cx.seal();
+    let signer = cx.token_signer();
     Ok(GetShardIteratorResponse {
-        shard_iterator: iterator.seal(&signer),
+        shard_iterator: iterator.encode(&signer),
     })
 }

@@ -5,7 +5,7 @@ use levada_types::AccountId;
 
 use crate::codec::{KinesisError, KinesisErrorKind};
 
-pub(super) use levada_host::seal::{Fields, Kind, Seal};
+pub(super) use levada_host::signed_tokens::{Fields, Kind, TokenSigner};
 
 /// How long an iterator or a page token is valid, in milliseconds.
 pub(super) const VALID_FOR_MS: u64 = 300_000;
@@ -26,7 +26,7 @@ pub(super) struct ShardIterator {
 }
 
 impl ShardIterator {
-    pub(super) fn seal(&self, seal: &Seal) -> String {
+    pub(super) fn encode(&self, signer: &TokenSigner) -> String {
         let numbers = [
             self.account.number(),
             self.stream,
@@ -40,12 +40,16 @@ impl ShardIterator {
         if self.epoch != 0 {
             fields.extend(format!("\0{}", self.epoch).bytes());
         }
-        seal.seal(Kind::ShardIterator, &fields)
+        signer.sign(Kind::ShardIterator, &fields)
     }
 
     /// Decodes an iterator, unless it has expired. A valid iterator does not prove that the caller may read the stream.
-    pub(super) fn open(seal: &Seal, text: &str, now_ms: u64) -> Result<Self, KinesisError> {
-        let fields = seal.open(Kind::ShardIterator, text);
+    pub(super) fn decode(
+        signer: &TokenSigner,
+        text: &str,
+        now_ms: u64,
+    ) -> Result<Self, KinesisError> {
+        let fields = signer.verify(Kind::ShardIterator, text);
         let iterator = fields
             .and_then(|fields| Self::parse(Fields(&fields)))
             .ok_or_else(KinesisError::invalid_shard_iterator)?;
@@ -97,15 +101,15 @@ mod tests {
     }
 
     fn open(text: &str, now_ms: u64) -> Result<ShardIterator, String> {
-        let seal = Seal::of_cluster(1);
-        ShardIterator::open(&seal, text, now_ms).map_err(|e| e.to_string())
+        let signer = TokenSigner::from_cluster_id(1);
+        ShardIterator::decode(&signer, text, now_ms).map_err(|e| e.to_string())
     }
 
     const INVALID: &str = "InvalidArgumentException: Invalid ShardIterator.";
 
     #[test]
     fn iterator_round_trips_and_expires_after_five_minutes() {
-        let text = iterator().seal(&Seal::of_cluster(1));
+        let text = iterator().encode(&TokenSigner::from_cluster_id(1));
         assert!(text.len() <= levada_types::limits::SHARD_ITERATOR_LEN_MAX);
         assert_eq!(open(&text, 1_000_000 + VALID_FOR_MS), Ok(iterator()));
         assert_eq!(open(&format!("\"{text}\"\n"), 0), Ok(iterator()));
@@ -121,8 +125,8 @@ mod tests {
 
     #[test]
     fn forged_or_foreign_iterator_is_rejected() {
-        let seal = Seal::of_cluster(1);
-        let text = iterator().seal(&seal);
+        let signer = TokenSigner::from_cluster_id(1);
+        let text = iterator().encode(&signer);
         for at in 0..text.len() {
             let mut forged = text.clone().into_bytes();
             forged[at] = if forged[at] == b'A' { b'B' } else { b'A' };
@@ -133,11 +137,11 @@ mod tests {
             "",
             "AAAA",
             &text[1..],
-            &iterator().seal(&Seal::of_cluster(2)),
+            &iterator().encode(&TokenSigner::from_cluster_id(2)),
         ] {
             assert_eq!(open(other, 0).unwrap_err(), INVALID, "{other}");
         }
-        let token = seal.seal(Kind::Streams, &[0; 60]);
+        let token = signer.sign(Kind::Streams, &[0; 60]);
         assert_eq!(open(&token, 0).unwrap_err(), INVALID);
     }
 }

@@ -38,8 +38,8 @@ pub(super) fn token(cx: &Context<'_>, kind: Kind, numbers: &[u64], text: &str) -
         .iter()
         .for_each(|n| fields.extend_from_slice(&n.to_be_bytes()));
     fields.extend_from_slice(text.as_bytes());
-    let signer = cx.seal();
-    signer.seal(kind, &fields)
+    let signer = cx.token_signer();
+    signer.sign(kind, &fields)
 }
 
 /// The `N` numbers and the text of a page token, unless it is invalid, of another kind or expired.
@@ -49,7 +49,7 @@ pub(super) fn open<const N: usize>(
     token: &str,
 ) -> Result<([u64; N], String), KinesisError> {
     let invalid = || KinesisError::invalid_argument("Invalid NextToken.");
-    let fields = cx.seal().open(kind, token).ok_or_else(invalid)?;
+    let fields = cx.token_signer().verify(kind, token).ok_or_else(invalid)?;
     let mut fields = Fields(&fields);
     let issued_ms = fields.u64().ok_or_else(invalid)?;
     if cx.host.now_ms().saturating_sub(issued_ms) > VALID_FOR_MS {

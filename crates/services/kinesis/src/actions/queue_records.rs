@@ -15,7 +15,7 @@ use levada_wire::protocol::member::Blob;
 
 use super::access::{Attached, check_access};
 use super::context::Context;
-use super::opaque_tokens::{Fields, Kind, Seal};
+use super::opaque_tokens::{Fields, Kind, TokenSigner};
 use super::{encryption, queues, trace};
 use crate::codec::{
     AcknowledgeDeadLetterQueueRecordsRequest, AcknowledgeQueueRecordsRequest, BatchErrorEntry,
@@ -103,9 +103,9 @@ async fn receive_from(
         received.messages.iter().map(|message| &message.record),
         || arn.to_string(),
     );
-    let (seal, messages) = (cx.seal(), received.messages.into_iter());
+    let (signer, messages) = (cx.token_signer(), received.messages.into_iter());
     // A record whose shard has expired meanwhile is left out.
-    let records = messages.filter_map(|message| record(cx, &seal, &queue, letters, message));
+    let records = messages.filter_map(|message| record(cx, &signer, &queue, letters, message));
     Ok(ReceiveQueueRecordsResponse {
         queue_records: records.collect(),
     })
@@ -136,7 +136,7 @@ async fn wait(
 
 fn record(
     cx: &Context<'_>,
-    seal: &Seal,
+    signer: &TokenSigner,
     queue: &StreamQueue,
     letters: Letters,
     message: ReceivedMessage,
@@ -159,7 +159,7 @@ fn record(
         generation: message.receipt.generation,
     };
     Some(QueueRecord {
-        receipt_handle: handle(seal, queue, letters, &receipt),
+        receipt_handle: handle(signer, queue, letters, &receipt),
         // The sequence number: the same on every queue, and unique in the stream.
         record_id: number.to_string(),
         partition_key: Some(stored.group).filter(|key| !key.is_empty()),
@@ -177,7 +177,12 @@ fn kind_of(letters: Letters) -> Kind {
     }
 }
 
-fn handle(seal: &Seal, queue: &StreamQueue, letters: Letters, receipt: &StreamReceipt) -> String {
+fn handle(
+    signer: &TokenSigner,
+    queue: &StreamQueue,
+    letters: Letters,
+    receipt: &StreamReceipt,
+) -> String {
     let numbers = [
         queue.row().queue,
         u64::from(receipt.shard),
@@ -186,18 +191,18 @@ fn handle(seal: &Seal, queue: &StreamQueue, letters: Letters, receipt: &StreamRe
         epoch_of(queue, receipt),
     ];
     let fields = numbers.map(u64::to_be_bytes).concat();
-    seal.seal(kind_of(letters), &fields)
+    signer.sign(kind_of(letters), &fields)
 }
 
 /// Decodes a receipt handle. Returns `None` unless it was issued for this queue and this kind of record (regular or
 /// dead letter).
 fn receipt_of(
-    seal: &Seal,
+    signer: &TokenSigner,
     queue: &StreamQueue,
     letters: Letters,
     handle: &str,
 ) -> Option<StreamReceipt> {
-    let fields = seal.open(kind_of(letters), handle)?;
+    let fields = signer.verify(kind_of(letters), handle)?;
     let mut fields = Fields(&fields);
     let is_of_queue = fields.u64()? == queue.row().queue;
     let receipt = StreamReceipt {
@@ -325,7 +330,7 @@ impl Entries {
         letters: Letters,
         handles: impl Iterator<Item = Option<String>>,
     ) -> Self {
-        let seal = cx.seal();
+        let signer = cx.token_signer();
         let mut entries = Self {
             handles: Vec::new(),
             receipts: Vec::new(),
@@ -333,7 +338,7 @@ impl Entries {
         };
         for handle in handles {
             let handle = handle.unwrap_or_default();
-            if let Some(receipt) = receipt_of(&seal, queue, letters, &handle) {
+            if let Some(receipt) = receipt_of(&signer, queue, letters, &handle) {
                 entries.handle_indexes.push(entries.handles.len());
                 entries.receipts.push(receipt);
             }
@@ -430,21 +435,26 @@ mod tests {
 
     #[test]
     fn receipt_handle_is_valid_only_for_its_queue_and_record_kind() {
-        let seal = Seal::of_cluster(1);
+        let signer = TokenSigner::from_cluster_id(1);
         let receipt = StreamReceipt {
             shard: 3,
             position: 1 << 40,
             generation: 7,
         };
-        let text = handle(&seal, &queue(4), Letters::Live, &receipt);
+        let text = handle(&signer, &queue(4), Letters::Live, &receipt);
         assert!(text.len() <= levada_types::limits::STREAM_RECEIPT_LEN_MAX);
         let open =
-            |queue: &StreamQueue, letters, text: &str| receipt_of(&seal, queue, letters, text);
+            |queue: &StreamQueue, letters, text: &str| receipt_of(&signer, queue, letters, text);
         assert_eq!(open(&queue(4), Letters::Live, &text), Some(receipt));
         assert_eq!(open(&queue(4), Letters::Dead, &text), None);
         assert_eq!(open(&queue(6), Letters::Live, &text), None);
         assert_eq!(open(&queue(4), Letters::Live, &text[1..]), None);
-        let of_another = handle(&Seal::of_cluster(2), &queue(4), Letters::Live, &receipt);
+        let of_another = handle(
+            &TokenSigner::from_cluster_id(2),
+            &queue(4),
+            Letters::Live,
+            &receipt,
+        );
         assert_eq!(open(&queue(4), Letters::Live, &of_another), None);
     }
 }

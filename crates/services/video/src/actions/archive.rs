@@ -128,8 +128,8 @@ impl Call<'_> {
         // Report unsupported codecs now, because players rarely show an error's message.
         HeaderCache::new(&recording).of(last).await?;
         let base = self.caller.base_url(&self.host.options);
-        let signer = self.host.seal();
-        let token = session.seal(&signer);
+        let signer = self.host.token_signer();
+        let token = session.to_token(&signer);
         Ok(GetHLSStreamingSessionURLOutput {
             hls_streaming_session_url: Some(format!(
                 "{base}{PATH}{token}/getHLSMasterPlaylist.m3u8"

@@ -10,7 +10,7 @@
 
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
-use levada_host::seal::Kind as Token;
+use levada_host::signed_tokens::Kind as Token;
 use levada_host::web::memory::Room;
 use levada_host::web::response::{self, HttpResponse};
 use levada_host::{Failure, Host, clock, random};
@@ -82,10 +82,10 @@ async fn respond(
     room: &Room<'_>,
 ) -> Result<HttpResponse, Failure> {
     host.started().await;
-    let seal = host.seal();
+    let signer = host.token_signer();
     let path = head.uri.path().strip_prefix(PATH).unwrap_or_default();
     let (token, file) = path.split_once('/').unwrap_or((path, ""));
-    let session = Session::open(&seal, token);
+    let session = Session::from_token(&signer, token);
     let session = session.filter(|session| host.now_ms() < session.expires_ms);
     let Some(session) = session else {
         let message =
@@ -109,11 +109,11 @@ async fn serve_file(
     session: Session,
     file: &str,
 ) -> Result<HttpResponse, Failure> {
-    let seal = host.seal();
+    let signer = host.token_signer();
     let query = Form::parse(head.uri.query().unwrap_or_default().as_bytes(), b"")?;
     let parameter = |name: &str| query.get(name).unwrap_or_default();
     if file == "getMP4InitFragment.mp4" {
-        let init = seal.open(Token::VideoTracks, parameter("Tracks"));
+        let init = signer.verify(Token::VideoTracks, parameter("Tracks"));
         let init = init.ok_or_else(|| {
             invalid_argument("The Tracks parameter is invalid. Use the URL in the media playlist.")
         })?;
@@ -137,7 +137,7 @@ async fn serve_file(
         }
         "getHLSMediaPlaylist.m3u8" => {
             let init_uri = |init: &[u8]| {
-                let tracks = seal.seal(Token::VideoTracks, init);
+                let tracks = signer.sign(Token::VideoTracks, init);
                 format!("getMP4InitFragment.mp4?Tracks={tracks}")
             };
             let (playlist, share) = session.playlist(&recording, &init_uri, room).await?;

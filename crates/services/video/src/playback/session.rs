@@ -1,6 +1,6 @@
 //! Stateless HLS sessions. A session is a signed token in the player's URLs, so any node can serve it.
 
-use levada_host::seal::{Fields, Kind, Seal};
+use levada_host::signed_tokens::{Fields, Kind, TokenSigner};
 
 use crate::model::StreamKey;
 use crate::shapes::{HLSDiscontinuityMode, HLSPlaybackMode};
@@ -26,7 +26,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn seal(&self, seal: &Seal) -> String {
+    pub(crate) fn to_token(&self, signer: &TokenSigner) -> String {
         let mode = match self.mode {
             HLSPlaybackMode::Live => 0,
             HLSPlaybackMode::LiveReplay => 1,
@@ -53,12 +53,12 @@ impl Session {
         ];
         let mut fields = numbers.map(u64::to_be_bytes).concat();
         fields.extend_from_slice(self.key.to_string().as_bytes());
-        seal.seal(Kind::VideoSession, &fields)
+        signer.sign(Kind::VideoSession, &fields)
     }
 
     /// Verifies and decodes a token. The caller checks its expiry.
-    pub(crate) fn open(seal: &Seal, token: &str) -> Option<Self> {
-        let fields = seal.open(Kind::VideoSession, token)?;
+    pub(crate) fn from_token(signer: &TokenSigner, token: &str) -> Option<Self> {
+        let fields = signer.verify(Kind::VideoSession, token)?;
         let mut fields = Fields(&fields);
         let mut next = || fields.u64();
         let [
@@ -138,11 +138,14 @@ mod tests {
             has_timestamps: false,
             ..session.clone()
         };
-        let seal = Seal::of_cluster(1);
+        let signer = TokenSigner::from_cluster_id(1);
         for session in [session, other] {
-            let token = session.seal(&seal);
-            assert_eq!(Session::open(&seal, &token), Some(session));
-            assert_eq!(Session::open(&Seal::of_cluster(2), &token), None);
+            let token = session.to_token(&signer);
+            assert_eq!(Session::from_token(&signer, &token), Some(session));
+            assert_eq!(
+                Session::from_token(&TokenSigner::from_cluster_id(2), &token),
+                None
+            );
         }
     }
 }

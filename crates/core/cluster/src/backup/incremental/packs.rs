@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use levada_storage::Seal;
+use levada_storage::Cipher;
 
 use super::manifest::{Blob, Pack};
 use super::set::{Set, concurrently, pack_name};
@@ -27,7 +27,7 @@ pub(super) type Usage = BTreeMap<u64, u64>;
 /// The packs that a backup may reference.
 #[derive(Default)]
 pub(super) struct Packs {
-    pub(super) seal: Option<Arc<Seal>>,
+    pub(super) cipher: Option<Arc<Cipher>>,
     pub(super) stored: BTreeMap<u64, Pack>,
     /// The backup that new packs belong to.
     pub(super) backup: u64,
@@ -41,17 +41,17 @@ pub(super) struct Packs {
 }
 
 impl Packs {
-    pub(super) fn new(stored: BTreeMap<u64, Pack>, seal: Option<Arc<Seal>>) -> Self {
+    pub(super) fn new(stored: BTreeMap<u64, Pack>, cipher: Option<Arc<Cipher>>) -> Self {
         Self {
-            seal,
+            cipher,
             stored,
             ..Self::default()
         }
     }
 
     /// Switches to the packs of another writer's backup. That writer may not know of the damage found here.
-    pub(super) fn reset(&mut self, stored: BTreeMap<u64, Pack>, seal: Option<Arc<Seal>>) {
-        let previous = std::mem::replace(self, Self::new(stored, seal));
+    pub(super) fn reset(&mut self, stored: BTreeMap<u64, Pack>, cipher: Option<Arc<Cipher>>) {
+        let previous = std::mem::replace(self, Self::new(stored, cipher));
         let mut damaged = previous
             .damaged
             .into_inner()
@@ -81,9 +81,9 @@ impl Packs {
             .get_or_insert_with(|| (rand::random(), Vec::new()));
         let offset = buffer.len() as u32;
         let encrypted = self
-            .seal
+            .cipher
             .as_ref()
-            .map(|seal| seal.seal(&associated_data(*pack, offset), bytes));
+            .map(|cipher| cipher.encrypt(&associated_data(*pack, offset), bytes));
         let bytes = encrypted.as_deref().unwrap_or(bytes);
         buffer.extend_from_slice(bytes);
         let blob = Blob {
@@ -158,9 +158,9 @@ impl Packs {
 
     fn open_blob(&self, set: Set<'_>, blob: &Blob, bytes: Bytes) -> Result<Bytes, BackupError> {
         let intact = Some(bytes).filter(|bytes| crc32c::crc32c(bytes) == blob.crc32c);
-        let opened = intact.and_then(|bytes| match &self.seal {
-            Some(seal) => seal
-                .open(&associated_data(blob.pack, blob.offset), &bytes)
+        let opened = intact.and_then(|bytes| match &self.cipher {
+            Some(cipher) => cipher
+                .decrypt(&associated_data(blob.pack, blob.offset), &bytes)
                 .ok(),
             None => Some(bytes),
         });

@@ -136,9 +136,9 @@ pub fn restore(
 
 fn restore_backup(set: Set<'_>, id: u64, target: &Target<'_>) -> Result<Restored, BackupError> {
     let (manifest, name) = (set.manifest(id)?, manifest_name(id));
-    let seal = MasterKeys::seal(target.keys, manifest.key().as_ref())
+    let cipher = MasterKeys::cipher(target.keys, manifest.key().as_ref())
         .map_err(|error| BackupError::Failed(format!("{}: {error}", set.0.location().display())))?;
-    let packs = Packs::new(manifest.packs, seal);
+    let packs = Packs::new(manifest.packs, cipher);
     if let Some(error) = packs.check_listing(set, &set.packs()?).pop() {
         return Err(error);
     }

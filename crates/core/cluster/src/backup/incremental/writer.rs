@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use levada_storage::{MasterKeys, Seal};
+use levada_storage::{Cipher, MasterKeys};
 use levada_types::PartitionId;
 use prost::Message as _;
 
@@ -236,7 +236,7 @@ impl Writer {
             });
             self.packs.reset(
                 base.packs.clone(),
-                key.transpose()?.map(|key| Arc::new(Seal::new(&key))),
+                key.transpose()?.map(|key| Arc::new(Cipher::new(&key))),
             );
             let mut previous = std::mem::take(&mut self.partitions);
             for (number, chain) in (0..).zip(base.partitions.iter().cloned()) {

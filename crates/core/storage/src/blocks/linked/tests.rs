@@ -11,7 +11,7 @@ use levada_types::PartitionId;
 use crate::fault::{Fault, FaultDisk, flip_bit, seeds};
 use crate::space::{Headroom, Pressure};
 use crate::{
-    BlockError, BlockId, BlockOptions, BlockStore, LogEntry, LogOptions, LogStore, Seal, Work,
+    BlockError, BlockId, BlockOptions, BlockStore, Cipher, LogEntry, LogOptions, LogStore, Work,
 };
 
 const PARTITION: PartitionId = PartitionId(1);
@@ -58,7 +58,7 @@ fn linked_files(dir: &Path) -> Vec<PathBuf> {
 impl Stores {
     fn open(dir: &Path, disk: &Arc<FaultDisk>, is_encrypted: bool, copy_delay: Duration) -> Self {
         std::fs::create_dir_all(dir.join("blocks")).unwrap();
-        let seal = is_encrypted.then(|| Arc::new(Seal::new(&[1; 32])));
+        let cipher = is_encrypted.then(|| Arc::new(Cipher::new(&[1; 32])));
         let log = LogOptions {
             file_bytes: 60_000,
             purge_threshold_bytes: 200_000,
@@ -66,7 +66,7 @@ impl Stores {
             disk: disk.clone(),
             work: Work::OnCall,
             fatal: Arc::new(|_| {}),
-            ..LogOptions::sealed_with(seal.clone())
+            ..LogOptions::with_cipher(cipher.clone())
         };
         let blocks = BlockOptions {
             cache_bytes: 0,
@@ -75,7 +75,7 @@ impl Stores {
             disk: disk.clone(),
             work: Work::OnCall,
             fatal: Arc::new(|_| {}),
-            ..BlockOptions::sealed_with(seal)
+            ..BlockOptions::with_cipher(cipher)
         };
         Self {
             log: LogStore::open(&dir.join("log"), log).unwrap(),

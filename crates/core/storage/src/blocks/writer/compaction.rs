@@ -62,11 +62,11 @@ impl Writer {
         segment: u64,
         location: &BlockLocation,
     ) -> Result<StoredForm, BlockError> {
-        let (id, seal) = (location.header.id, self.shared.options.seal.as_deref());
+        let (id, cipher) = (location.header.id, self.shared.options.cipher.as_deref());
         let linked = location.linked.clone().filter(|(log, _)| *log != segment);
         let records = match linked {
-            Some(_) => scan::read_stored(id, location, seal),
-            None => scan::read_block(id, location, seal, &self.shared.decrypted),
+            Some(_) => scan::read_stored(id, location, cipher),
+            None => scan::read_block(id, location, cipher, &self.shared.decrypted),
         }?;
         Ok(StoredForm {
             records,

@@ -35,7 +35,7 @@ impl Writer {
             && let Some(form) = LinkedBlock::new(
                 &block.records,
                 &block.origins,
-                options.seal.is_some(),
+                options.cipher.is_some(),
                 timeout,
             )
             && let Some((number, file)) = self.link(&form.file)?

@@ -17,7 +17,7 @@ use ring::hmac;
 use crate::host::Host;
 
 /// The length of the HMAC.
-const SEAL_BYTES: usize = ring::digest::SHA256_OUTPUT_LEN;
+const MAC_BYTES: usize = ring::digest::SHA256_OUTPUT_LEN;
 
 /// The purpose of a token. A token of one kind is not accepted as another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,25 +38,25 @@ pub enum Kind {
 }
 
 /// Signs and verifies a cluster's tokens.
-pub struct Seal {
+pub struct TokenSigner {
     key: hmac::Key,
     /// The previous key, while tokens that were signed with it may still be in use.
     old: Option<hmac::Key>,
 }
 
-impl Seal {
+impl TokenSigner {
     fn new(now_ms: u64, cluster: u64, marks: Option<&Marks>) -> Self {
         match marks {
-            None => Self::of_cluster(cluster),
+            None => Self::from_cluster_id(cluster),
             Some(marks) => Self {
                 key: marks.tokens.clone(),
-                old: (now_ms < marks.unmarked_until_ms).then(|| Self::of_cluster(cluster).key),
+                old: (now_ms < marks.unmarked_until_ms).then(|| Self::from_cluster_id(cluster).key),
             },
         }
     }
 
     /// The signer of a cluster that has no secret yet.
-    pub fn of_cluster(cluster: u64) -> Self {
+    pub fn from_cluster_id(cluster: u64) -> Self {
         let secret = [b"levada kinesis ".as_slice(), &cluster.to_be_bytes()].concat();
         Self {
             key: hmac::Key::new(hmac::HMAC_SHA256, &secret),
@@ -65,8 +65,8 @@ impl Seal {
     }
 
     /// Creates a signed token.
-    pub fn seal(&self, kind: Kind, fields: &[u8]) -> String {
-        let mut bytes = Vec::with_capacity(1 + fields.len() + SEAL_BYTES);
+    pub fn sign(&self, kind: Kind, fields: &[u8]) -> String {
+        let mut bytes = Vec::with_capacity(1 + fields.len() + MAC_BYTES);
         bytes.push(kind as u8);
         bytes.extend_from_slice(fields);
         let tag = hmac::sign(&self.key, &bytes);
@@ -76,11 +76,11 @@ impl Seal {
 
     /// Returns the fields of a token, if it has this kind and a valid signature. Surrounding quotes and whitespace,
     /// which a shell may print, are ignored.
-    pub fn open(&self, kind: Kind, text: &str) -> Option<Vec<u8>> {
+    pub fn verify(&self, kind: Kind, text: &str) -> Option<Vec<u8>> {
         let mut bytes = BASE64_URL_SAFE_NO_PAD.decode(unquoted(text)).ok()?;
-        let seal = bytes.split_off(bytes.len().checked_sub(SEAL_BYTES)?);
+        let mac = bytes.split_off(bytes.len().checked_sub(MAC_BYTES)?);
         let mut keys = std::iter::once(&self.key).chain(&self.old);
-        keys.find(|key| hmac::verify(key, &bytes, &seal).is_ok())?;
+        keys.find(|key| hmac::verify(key, &bytes, &mac).is_ok())?;
         (bytes.first() == Some(&(kind as u8))).then(|| bytes.split_off(1))
     }
 }
@@ -104,8 +104,8 @@ impl Fields<'_> {
 
 impl Host {
     /// The signer of this cluster's opaque tokens.
-    pub fn seal(&self) -> Seal {
+    pub fn token_signer(&self) -> TokenSigner {
         let marks = self.identity().marks();
-        Seal::new(self.now_ms(), self.broker().cluster(), marks.as_deref())
+        TokenSigner::new(self.now_ms(), self.broker().cluster(), marks.as_deref())
     }
 }

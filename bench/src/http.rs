@@ -31,7 +31,7 @@ pub(crate) enum CallError {
     FailedEntry,
     /// The server returned an error.
     #[error("status {status}: {body}")]
-    Refused {
+    ErrorStatus {
         /// The HTTP status.
         status: u16,
         /// The body, as text.
@@ -82,7 +82,7 @@ impl Connection {
             Ok(self.body())
         } else {
             let body = String::from_utf8_lossy(self.body()).into_owned();
-            Err(CallError::Refused {
+            Err(CallError::ErrorStatus {
                 status: head.status,
                 body,
             })

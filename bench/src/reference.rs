@@ -41,10 +41,10 @@ impl Handler for Bare {
             "SendMessageBatch" => serde_json::from_slice(body).map(|input| encode(&batch(&input))),
             "PutRecord" => serde_json::from_slice(body).map(|input| encode(&put_record(&input))),
             "PutRecords" => serde_json::from_slice(body).map(|input| encode(&put_records(&input))),
-            _ => return refuse("InvalidAction"),
+            _ => return error_response("InvalidAction"),
         };
         answer.map_or_else(
-            |_| refuse("SerializationException"),
+            |_| error_response("SerializationException"),
             |body| (StatusCode::OK, body),
         )
     }
@@ -85,7 +85,7 @@ async fn respond(
             .unwrap_or("");
         match body.collect().await {
             Ok(body) => handler.answer(action, &body.to_bytes()),
-            Err(_) => refuse("IncompleteBody"),
+            Err(_) => error_response("IncompleteBody"),
         }
     };
     let mut response = Response::new(Full::new(Bytes::from(body)));
@@ -269,7 +269,7 @@ fn encode(answer: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(answer).unwrap_or_default()
 }
 
-fn refuse(code: &str) -> (StatusCode, Vec<u8>) {
+fn error_response(code: &str) -> (StatusCode, Vec<u8>) {
     (
         StatusCode::BAD_REQUEST,
         format!("{{\"__type\":\"com.amazonaws.sqs#{code}\"}}").into_bytes(),

@@ -258,8 +258,8 @@ fn is_stranger(world: &World, machine: MachineId) -> bool {
 /// been applied.
 fn done_before(answer: Result<(), OperationError>, tries: u32) -> Result<(), OperationError> {
     match answer {
-        Err(OperationError::Refused(why)) if tries > 0 && why.contains("expected at") => Ok(()),
-        Err(OperationError::Refused(why)) if tries > 0 && why.contains("still being removed") => {
+        Err(OperationError::Rejected(why)) if tries > 0 && why.contains("expected at") => Ok(()),
+        Err(OperationError::Rejected(why)) if tries > 0 && why.contains("still being removed") => {
             Ok(())
         }
         other => other,

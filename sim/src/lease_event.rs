@@ -106,7 +106,7 @@ pub(crate) enum Answer {
     /// The write succeeded. Contains the resulting item.
     DoneTo(Lease),
     /// The write's condition failed. Contains the current item.
-    Refused(Option<Lease>),
+    ConditionFailed(Option<Lease>),
     /// The result of a read, scan or query, sorted by lease number.
     Found(Vec<Lease>),
 }
@@ -186,7 +186,7 @@ impl Call {
                 (*number, Some(write.done_on(*number, before.as_ref()))),
             ],
             (Self::Write(number, _), Answer::DoneTo(after)) => vec![(*number, Some(*after))],
-            (Self::Write(number, _), Answer::Refused(lease)) => vec![(*number, *lease)],
+            (Self::Write(number, _), Answer::ConditionFailed(lease)) => vec![(*number, *lease)],
             (Self::Read(number), Answer::Found(found)) => {
                 vec![(*number, found.first().copied())]
             }

@@ -48,7 +48,7 @@ impl Frames {
         if memchr::memmem::find(headers, b":exception-type").is_some() {
             let body = String::from_utf8_lossy(payload).into_owned();
             // The response head had status 200.
-            return Err(CallError::Refused { status: 200, body });
+            return Err(CallError::ErrorStatus { status: 200, body });
         }
         Ok(Some(payload))
     }

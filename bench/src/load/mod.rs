@@ -259,7 +259,7 @@ impl<'a> Line<'a> {
             Ok(()) => self.connection.as_ref().map(Connection::body),
             Err(error) => {
                 recorder.error(&error);
-                if !matches!(error, CallError::Refused { .. }) {
+                if !matches!(error, CallError::ErrorStatus { .. }) {
                     self.connection = None;
                 }
                 tokio::time::sleep(ERROR_PAUSE).await;

@@ -86,7 +86,7 @@ impl Subscription {
         if status != 200 {
             let body = body.collect().await.map_err(broken)?.to_bytes();
             let body = String::from_utf8_lossy(&body).into_owned();
-            return Err(CallError::Refused { status, body });
+            return Err(CallError::ErrorStatus { status, body });
         }
         Ok(Self {
             _sender: sender,

@@ -79,7 +79,7 @@ impl Store {
 
     async fn serve(&self, stream: TcpStream) -> std::io::Result<()> {
         const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nETag: \"a\"\r\nContent-Length: 0\r\n\r\n";
-        const REFUSAL: &[u8] = b"HTTP/1.1 503 Away\r\nContent-Length: 0\r\n\r\n";
+        const ERROR_RESPONSE: &[u8] = b"HTTP/1.1 503 Away\r\nContent-Length: 0\r\n\r\n";
         let mut stream = BufReader::with_capacity(1 << 20, stream);
         // One buffer for all objects, so that the store is not the bottleneck.
         let mut kept = Vec::new();
@@ -102,7 +102,7 @@ impl Store {
                 tokio::io::copy_buf(&mut body, &mut tokio::io::sink()).await?;
             }
             if self.is_away.load(Ordering::Relaxed) {
-                stream.write_all(REFUSAL).await?;
+                stream.write_all(ERROR_RESPONSE).await?;
                 continue;
             }
             if let Some(objects) = &self.objects {

@@ -107,7 +107,7 @@ pub(super) async fn call(node: &Server, path: &str, body: &Value) -> Result<Valu
         .map_err(|error| error.to_string())?;
     let answer = match connection.call(request.as_bytes()).await {
         Ok(answer) => answer.to_vec(),
-        Err(http::CallError::Refused { status, body }) if status < 300 => body.into_bytes(),
+        Err(http::CallError::ErrorStatus { status, body }) if status < 300 => body.into_bytes(),
         Err(error) => return Err(format!("{path}: {error}")),
     };
     serde_json::from_slice(&answer).map_err(|error| error.to_string())

@@ -124,7 +124,7 @@ async fn flood(node: &Server, index: u32, counts: &Counts) -> Result<(), CallErr
         counts.sent.set(counts.sent.get() + 1);
         match connection.call(request.as_bytes()).await {
             Ok(_) => counts.accepted.set(counts.accepted.get() + 1),
-            Err(CallError::Refused { body, .. }) if body.contains("RequestThrottled") => {}
+            Err(CallError::ErrorStatus { body, .. }) if body.contains("RequestThrottled") => {}
             Err(error) => return Err(error),
         }
     }

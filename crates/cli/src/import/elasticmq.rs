@@ -59,7 +59,7 @@ fn read_text(
     let document = hocon::read(text, variable)?;
     for (line, what) in document.includes {
         if !OWN_DEFAULTS.contains(&what.as_str()) {
-            return refuse(
+            return reject(
                 line,
                 format!(
                     "include {what} is not supported; replace the line with the included file's \
@@ -82,7 +82,7 @@ fn read_text(
             }
             ("queues", Value::Null) => {}
             ("queues", _) => {
-                return refuse(
+                return reject(
                     found.line,
                     "`queues` must be an object, such as queues { orders {} }",
                 );
@@ -91,7 +91,7 @@ fn read_text(
         }
     }
     if !document.root.contains_key("queues") {
-        return refuse(
+        return reject(
             1,
             "no queues { ... } section found; check that the file is an ElasticMQ configuration",
         );
@@ -105,7 +105,7 @@ fn read_text(
     })
 }
 
-fn refuse<T>(line: usize, why: impl Into<String>) -> Result<T, Problem> {
+fn reject<T>(line: usize, why: impl Into<String>) -> Result<T, Problem> {
     let why = why.into();
     Err(Problem { line, why })
 }
@@ -172,7 +172,7 @@ impl Reader {
         let members = match &found.value {
             Value::Object(members) => members,
             _ => {
-                return refuse(
+                return reject(
                     line,
                     format!("queue {name} must be an object, such as {name} {{}}"),
                 );
@@ -215,7 +215,7 @@ impl Reader {
             );
         }
         if full_name.parse::<QueueName>().is_err() {
-            return refuse(
+            return reject(
                 line,
                 format!(
                     "{full_name:?} is not a valid queue name: use up to 80 letters, digits, - \
@@ -276,7 +276,7 @@ impl Reader {
         let text = text(&found).unwrap_or_default();
         let Some(amount) = unit.amount(text) else {
             let example = unit.example();
-            return refuse(
+            return reject(
                 line,
                 format!("{name} of {queue} is {text:?}; expected a value such as {example}"),
             );
@@ -295,7 +295,7 @@ impl Reader {
         let (least, most) = (setting.least, setting.most);
         if whole < least as f64 || whole > most as f64 {
             let unit = unit.name();
-            return refuse(
+            return reject(
                 line,
                 format!("{name} of {queue} is {text}, but must be from {least} to {most} {unit}"),
             );
@@ -324,14 +324,14 @@ fn flag(queue: &str, members: &mut Members, names: [&str; 2]) -> Result<Option<b
     match text(&found) {
         Some("true" | "yes" | "on") => Ok(Some(true)),
         Some("false" | "no" | "off") => Ok(Some(false)),
-        None if names[0] == "fifo" => refuse(
+        None if names[0] == "fifo" => reject(
             found.line,
             format!(
                 "{queue}.fifo is parsed as a nested key; put a queue name with a dot in quotes: \
                  \"{queue}.fifo\""
             ),
         ),
-        _ => refuse(
+        _ => reject(
             found.line,
             format!("{} of {queue} must be true or false", names[0]),
         ),
@@ -340,7 +340,7 @@ fn flag(queue: &str, members: &mut Members, names: [&str; 2]) -> Result<Option<b
 
 fn dead_letters(queue: &str, found: &Found) -> Result<DeadLetters, Problem> {
     let Value::Object(members) = &found.value else {
-        return refuse(
+        return reject(
             found.line,
             format!(
                 "deadLettersQueue of {queue} must be an object, such as {{ name = dead, \
@@ -350,27 +350,27 @@ fn dead_letters(queue: &str, found: &Found) -> Result<DeadLetters, Problem> {
     };
     let mut members = members.clone();
     let Some(name) = members.remove("name") else {
-        return refuse(
+        return reject(
             found.line,
             format!("deadLettersQueue of {queue} has no name"),
         );
     };
     let name = text(&name).unwrap_or_default().to_owned();
     let Some(count) = either(&mut members, ["maxReceiveCount", "max-receive-count"]) else {
-        return refuse(
+        return reject(
             found.line,
             format!("deadLettersQueue of {queue} has no maxReceiveCount"),
         );
     };
     let number = text(&count).and_then(|text| text.parse::<u64>().ok());
     let Some(number) = number.filter(|number| (1..=RECEIVE_COUNT_MAX).contains(number)) else {
-        return refuse(
+        return reject(
             count.line,
             format!("maxReceiveCount of {queue} must be a number from 1 to {RECEIVE_COUNT_MAX}"),
         );
     };
     if let Some((key, found)) = members.first_key_value() {
-        return refuse(
+        return reject(
             found.line,
             format!("deadLettersQueue of {queue} has the unknown setting {key}"),
         );
@@ -404,7 +404,7 @@ fn tags(queue: &str, found: &Found) -> Result<Texts, Problem> {
     };
     match added {
         Ok(()) => Ok(tags),
-        Err(line) => refuse(
+        Err(line) => reject(
             line,
             format!(
                 "tags of {queue} must be an object with string values, such as {{ team = shop }}"

@@ -79,7 +79,7 @@ impl Importer<'_> {
     ) -> Result<(), Error> {
         let (outcome, differences) = match done {
             Err(error) if error.status().is_none() => return Err(error),
-            Err(error) => (Outcome::Refused(error.to_string()), Vec::new()),
+            Err(error) => (Outcome::Rejected(error.to_string()), Vec::new()),
             Ok(done) => done,
         };
         self.rows.push(Row {
@@ -163,7 +163,7 @@ impl Importer<'_> {
         let Some(url) = reading::queue_url(self.server, &wanted.name).await? else {
             // The queue was deleted concurrently.
             return Ok((
-                Outcome::Refused("the queue was deleted during the import".to_owned()),
+                Outcome::Rejected("the queue was deleted during the import".to_owned()),
                 Vec::new(),
             ));
         };

@@ -114,7 +114,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
     }
     made?;
     let any = |wanted: fn(&Outcome) -> bool| rows.iter().any(|row| wanted(&row.outcome));
-    Ok(if any(|outcome| matches!(outcome, Outcome::Refused(_))) {
+    Ok(if any(|outcome| matches!(outcome, Outcome::Rejected(_))) {
         ExitCode::FAILURE
     } else if any(|outcome| *outcome == Outcome::Differs) {
         ExitCode::from(DIFFERS)

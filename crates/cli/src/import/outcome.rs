@@ -29,7 +29,7 @@ pub(super) enum Outcome {
     Changed,
     /// The resource exists with other settings and was not updated.
     Differs,
-    Refused(String),
+    Rejected(String),
 }
 
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl Row {
             (Outcome::Changed, false) => "changed",
             (Outcome::Changed, true) => "would be changed",
             (Outcome::Differs, _) => "exists with different settings",
-            (Outcome::Refused(why), _) => {
+            (Outcome::Rejected(why), _) => {
                 return format!("failed: {}", one_line(why, 4 * VALUE_CHARS_MAX));
             }
         };
@@ -100,10 +100,10 @@ impl Row {
             Outcome::Same => "same",
             Outcome::Changed => "changed",
             Outcome::Differs => "differs",
-            Outcome::Refused(_) => "refused",
+            Outcome::Rejected(_) => "refused",
         };
         let error = match &self.outcome {
-            Outcome::Refused(why) => Some(why),
+            Outcome::Rejected(why) => Some(why),
             _ => None,
         };
         let differences = self.differences.iter().map(|difference| {
@@ -147,7 +147,7 @@ pub(super) fn words(rows: &[Row], notes: &[String], is_dry_run: bool) -> String 
     let changed = count(|outcome| *outcome == Outcome::Changed);
     let same = count(|outcome| *outcome == Outcome::Same);
     let differ = count(|outcome| *outcome == Outcome::Differs);
-    let refused = count(|outcome| matches!(outcome, Outcome::Refused(_)));
+    let rejected = count(|outcome| matches!(outcome, Outcome::Rejected(_)));
     let _ = write!(out, "{made} created, {changed} changed, {same} up to date");
     if differ > 0 {
         let _ = write!(
@@ -155,8 +155,8 @@ pub(super) fn words(rows: &[Row], notes: &[String], is_dry_run: bool) -> String 
             ", {differ} with different settings (use --update to change them)"
         );
     }
-    if refused > 0 {
-        let _ = write!(out, ", {refused} failed");
+    if rejected > 0 {
+        let _ = write!(out, ", {rejected} failed");
     }
     let _ = writeln!(
         out,

@@ -30,8 +30,8 @@ impl Importer<'_> {
             Err(error) if error.status().is_none() => return Err(error),
             Err(error) => {
                 for topic in topics {
-                    let refused = (Outcome::Refused(error.to_string()), Vec::new());
-                    self.note("topic", &topic.name, Ok(refused))?;
+                    let rejected = (Outcome::Rejected(error.to_string()), Vec::new());
+                    self.note("topic", &topic.name, Ok(rejected))?;
                 }
                 return Ok(());
             }

@@ -19,7 +19,7 @@ use crate::s3::Bucket;
 const RECORDS_MAX: usize = 500;
 const BYTES_MAX: usize = 4 << 20;
 /// Maximum consecutive requests in which no record of an object is accepted.
-const REFUSED_MAX: u32 = 8;
+const STALLED_REQUESTS_MAX: u32 = 8;
 
 /// The marker that the keys of all error objects contain.
 const FAILED: &str = "-failed";
@@ -119,7 +119,7 @@ fn is_of(key: &str, prefix: &str, name: &str) -> bool {
 
 /// Puts records, and retries until all are accepted.
 async fn put(client: &Client, name: &str, mut left: VecDeque<String>) -> Result<(), Error> {
-    let mut refused = 0;
+    let mut stalled_requests = 0;
     while !left.is_empty() {
         let mut bytes = 0;
         let fits = |line: &&String| {
@@ -144,8 +144,12 @@ async fn put(client: &Client, name: &str, mut left: VecDeque<String>) -> Result<
             .filter(|(_, answer)| answer.record_id.is_none())
             .map(|(line, _)| line)
             .collect();
-        refused = if again.len() == count { refused + 1 } else { 0 };
-        if refused == REFUSED_MAX {
+        stalled_requests = if again.len() == count {
+            stalled_requests + 1
+        } else {
+            0
+        };
+        if stalled_requests == STALLED_REQUESTS_MAX {
             let why = "the delivery stream keeps rejecting records; the remaining records are still in \
                  the bucket, so run the command again later";
             return Err(Error::Message(why.to_owned()));

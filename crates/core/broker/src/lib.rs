@@ -63,7 +63,7 @@ pub use state::metric_samples::{Counted, CountedOf, DeliveredTo, Samples};
 pub use state::peer_handlers::{Channel, HomeAnswer, HomeKind, Listener, QueryHandler, QueryKind};
 pub use state::queues::delivery_failures::DeliveryFailure;
 pub use state::shutdown::{Shutdown, WorkGuard};
-pub use state::streams::subscriptions::{SubscriptionKey, SubscriptionRefused};
+pub use state::streams::subscriptions::{SubscribeError, SubscriptionKey};
 pub use state::streams::watches::{ShardEnd, StreamView};
 pub use state::topics::subscribers::{Audience, Subscription};
 pub use state::usage::StoredBytes;

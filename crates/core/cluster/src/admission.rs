@@ -24,7 +24,7 @@ pub async fn answer_join(
     let request = proto::JoinRequest::decode(body).map_err(malformed)?;
     let reply = match router {
         Some(router) => admit(bootstrap, router, request).await,
-        None => refused("the node that received the join request is still starting"),
+        None => rejected("the node that received the join request is still starting"),
     };
     Ok(reply.encode_to_vec().into())
 }
@@ -40,21 +40,21 @@ async fn admit(
     match bootstrap.hello(&request.address).await {
         Some(hello) if hello.node == request.node && hello.cluster == 0 => {}
         Some(hello) if hello.node == request.node => {
-            return refused("the joining node already belongs to a cluster");
+            return rejected("the joining node already belongs to a cluster");
         }
         _ => {
-            return refused(
+            return rejected(
                 "the joining node is not responding at its advertised address; check peers.address",
             );
         }
     }
     if router.catch_up_catalog().await.is_err() {
-        return refused(
+        return rejected(
             "the cluster's metadata partition has no leader; check that a majority of the nodes are running",
         );
     }
     if !router.is_created() {
-        return refused(
+        return rejected(
             "the cluster is still being created; if an initial member lost its data directory during the first start, erase the data directories of all members and start them again",
         );
     }
@@ -66,7 +66,7 @@ async fn admit(
         .map(|(n, _)| *n)
         .collect();
     if old.is_empty() && !members.contains_key(&new) && !is_expected(router, &request.address) {
-        return refused(&format!(
+        return rejected(&format!(
             "the joining node's address has not been added to the cluster; run `levada cluster add {}` on an existing member",
             request.address
         ));
@@ -85,11 +85,11 @@ async fn admit(
     );
     for change in changes {
         if router.change(change).await.is_err() {
-            return refused("the membership change was not confirmed by a majority of the nodes");
+            return rejected("the membership change was not confirmed by a majority of the nodes");
         }
     }
     if router.catch_up_catalog().await.is_err() {
-        return refused(
+        return rejected(
             "the membership change has not been applied yet on the node that received the join request",
         );
     }
@@ -102,7 +102,7 @@ async fn admit(
         cluster: router.members().cluster(),
         members: members_to(&rows),
         partitions: router.partition_count() as u32,
-        refusal: String::new(),
+        error: String::new(),
     }
 }
 
@@ -115,9 +115,9 @@ fn is_expected(router: &Router, address: &str) -> bool {
     })
 }
 
-fn refused(why: &str) -> proto::JoinReply {
+fn rejected(why: &str) -> proto::JoinReply {
     proto::JoinReply {
-        refusal: why.into(),
+        error: why.into(),
         ..proto::JoinReply::default()
     }
 }

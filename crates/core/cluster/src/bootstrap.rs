@@ -118,7 +118,7 @@ impl Bootstrap {
                 "this node is not an initial member; requesting to join the cluster"
             );
         }
-        let mut refusal = String::new();
+        let mut last_error = String::new();
         loop {
             match self.survey(first_members).await {
                 Survey::Belongs => {}
@@ -130,7 +130,7 @@ impl Bootstrap {
                         initial_format: reply.initial_format,
                     })?;
                 }
-                Survey::Cluster(address) => self.join(&address, &mut refusal).await?,
+                Survey::Cluster(address) => self.join(&address, &mut last_error).await?,
                 Survey::AllEmpty(members, format)
                     if first_members.iter().min() == Some(&self.address) =>
                 {
@@ -223,7 +223,7 @@ impl Bootstrap {
 
     /// Sends a join request to the member at `address`. `last_error` is the previous rejection, so that it is logged
     /// only once.
-    async fn join(&self, address: &str, refusal: &mut String) -> Result<(), String> {
+    async fn join(&self, address: &str, last_error: &mut String) -> Result<(), String> {
         let join = proto::JoinRequest {
             node: self.node.0,
             address: self.address.clone(),
@@ -245,10 +245,10 @@ impl Bootstrap {
         let Ok(reply) = proto::JoinReply::decode(reply) else {
             return Ok(());
         };
-        if !reply.refusal.is_empty() {
-            if *refusal != reply.refusal {
-                tracing::info!(%address, refusal = reply.refusal, "the request to join the cluster was rejected; retrying");
-                *refusal = reply.refusal;
+        if !reply.error.is_empty() {
+            if *last_error != reply.error {
+                tracing::info!(%address, refusal = reply.error, "the request to join the cluster was rejected; retrying");
+                *last_error = reply.error;
             }
             return Ok(());
         }

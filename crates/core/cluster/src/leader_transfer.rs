@@ -175,10 +175,10 @@ async fn ask(
         .map_err(|e| format!("the request to the leader {leader} failed: {e}"))?;
     let reply = proto::HandOverReply::decode(reply)
         .map_err(|e| format!("invalid response from {leader}: {e}"))?;
-    if reply.refusal.is_empty() {
+    if reply.error.is_empty() {
         Ok(())
     } else {
-        Err(reply.refusal)
+        Err(reply.error)
     }
 }
 
@@ -189,7 +189,7 @@ pub(crate) async fn answer_hand_over(
 ) -> Result<Bytes, RemoteError> {
     let request = proto::HandOverRequest::decode(question.body).map_err(malformed)?;
     let partition = question.partition;
-    let refusal = match router.route(partition).and_then(|r| r.led_group()) {
+    let error = match router.route(partition).and_then(|r| r.led_group()) {
         Some(group) => begin(router, &group, NodeId(request.to)).await.err(),
         None => Some(format!(
             "{} is no longer the leader of {partition}; try again",
@@ -197,7 +197,7 @@ pub(crate) async fn answer_hand_over(
         )),
     };
     let reply = proto::HandOverReply {
-        refusal: refusal.unwrap_or_default(),
+        error: error.unwrap_or_default(),
     };
     Ok(reply.encode_to_vec().into())
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use levada_engine::FORMAT;
 use levada_engine::catalog::PARTITIONS_MAX;
 use levada_engine::proto::{
-    CatalogRefusal, ChangeMembers, Done, MembersChange, MembersChangeKind, SetDraining, SetLeader,
+    CatalogError, ChangeMembers, Done, MembersChange, MembersChangeKind, SetDraining, SetLeader,
     catalog, change_members,
 };
 use levada_placement::{CATALOG_VOTERS_MAX, COPIES};
@@ -39,7 +39,7 @@ const SETTLE_PAUSE: Duration = Duration::from_millis(200);
 pub enum OperationError {
     /// The operation is unsafe, or not applicable now. Nothing was changed.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The members changed between the check and the write. Nothing was changed, and the operation can be retried
     /// immediately.
     #[error(
@@ -90,15 +90,15 @@ impl Operator {
         let version = self.members_version().await?;
         let to = self.member(to)?;
         if router.members().skewed().contains(&to) {
-            return refused(format!(
+            return rejected(format!(
                 "the clock of {to} disagrees with the majority; correct it first, or choose another node"
             ));
         }
         if router.members().stalled().contains(&to) {
-            return refused(format!("the disk of {to} has stalled; choose another node"));
+            return rejected(format!("the disk of {to} has stalled; choose another node"));
         }
         if router.passive().contains(&to) {
-            return refused(format!(
+            return rejected(format!(
                 "{to} cannot become a leader because it is drained or being removed; run `levada cluster undrain {to}` first, or choose another node"
             ));
         }
@@ -109,14 +109,14 @@ impl Operator {
         let set = router.set_of(partition);
         if !set.contains(&to) {
             let names: Vec<String> = set.iter().map(ToString::to_string).collect();
-            return refused(format!(
+            return rejected(format!(
                 "{to} has no replica of {partition}; choose one of {}",
                 names.join(", ")
             ));
         }
         leader_transfer::hand_over(router, &route, to)
             .await
-            .map_err(OperationError::Refused)?;
+            .map_err(OperationError::Rejected)?;
         self.change(version, change_members::Kind::SetLeader(wish))
             .await?;
         Ok(to)
@@ -148,7 +148,7 @@ impl Operator {
             let passive = router.passive();
             let up = self.report().await.up();
             if !up.iter().any(|n| *n != node && !passive.contains(n)) {
-                return refused(format!(
+                return rejected(format!(
                     "cannot drain {node}: no other running member can take over leadership; start or undrain another member first"
                 ));
             }
@@ -173,17 +173,17 @@ impl Operator {
             .address(router.node())
             .is_none_or(|own| own.is_empty())
         {
-            return refused(
+            return rejected(
                 "cannot add a member to a standalone node (peers.listen is not set). To convert the node to a cluster, run `levada backup`, then `levada restore --peers-address HOST:PORT`".into(),
             );
         }
         if let Some((node, _)) = members.iter().find(|(_, at)| *at == address) {
-            return refused(format!(
+            return rejected(format!(
                 "{address} is already the address of {node}. If its data directory was emptied, start the node and it will rejoin automatically"
             ));
         }
         if members.len() >= MEMBERS_MAX {
-            return refused(format!(
+            return rejected(format!(
                 "the cluster has {} members and the limit is {MEMBERS_MAX}; remove a member first",
                 members.len()
             ));
@@ -199,7 +199,7 @@ impl Operator {
                     hello.cluster
                 )
             };
-            return refused(format!("the node at {address} already belongs to {whose}"));
+            return rejected(format!("the node at {address} already belongs to {whose}"));
         }
         self.expect_no_change(&self.settled_report().await)?;
         self.change(version, change_members::Kind::Expect(address.to_owned()))
@@ -214,12 +214,12 @@ impl Operator {
         let node = self.member(node)?;
         let report = self.settled_report().await;
         if report.members.len() == 1 {
-            return refused(format!(
+            return rejected(format!(
                 "cannot remove {node}: it is the only member and has the only replica of all data; to shut down the cluster, stop its process"
             ));
         }
         if node == self.cluster.router.node() {
-            return refused(format!(
+            return rejected(format!(
                 "{node} cannot remove itself; use --endpoint to send the request to another member"
             ));
         }
@@ -240,7 +240,7 @@ impl Operator {
         let node = self.member(node)?;
         let report = self.settled_report().await;
         if report.members.len() == 1 {
-            return refused(format!(
+            return rejected(format!(
                 "cannot replace {node}: it is the only member, so all data would be lost. Add a second node first, or create a backup"
             ));
         }
@@ -260,12 +260,12 @@ impl Operator {
         let known = u32::try_from(router.partition_count()).unwrap_or(u32::MAX);
         let now = known.saturating_sub(1);
         if count <= now {
-            return refused(format!(
+            return rejected(format!(
                 "the cluster has {now} partitions, and the count can only be increased"
             ));
         }
         if count >= PARTITIONS_MAX {
-            return refused(format!(
+            return rejected(format!(
                 "a cluster can have at most {} partitions",
                 PARTITIONS_MAX - 1
             ));
@@ -297,7 +297,7 @@ impl Operator {
             caught_up = self.cluster.router.catch_up_catalog().await;
         }
         caught_up.map_err(|e| {
-            OperationError::Refused(format!(
+            OperationError::Rejected(format!(
                 "failed to read the cluster metadata ({e}); nothing was changed. Run `levada doctor` to find the cause"
             ))
         })?;
@@ -345,7 +345,7 @@ impl Operator {
 
     fn expect_no_operation(&self, report: &ClusterReport) -> Outcome<()> {
         if let Some(change) = self.current_change() {
-            return refused(under_way(&change));
+            return rejected(under_way(&change));
         }
         expect_same_release(report)
     }
@@ -353,7 +353,7 @@ impl Operator {
     fn expect_settled(report: &ClusterReport) -> Outcome<()> {
         match report.unfinished() {
             None => Ok(()),
-            Some(what) => refused(format!(
+            Some(what) => rejected(format!(
                 "{what}; wait until `levada doctor` reports no problems, then try again"
             )),
         }
@@ -388,21 +388,21 @@ impl Operator {
             if_version: version,
             kind: Some(kind),
         });
-        let Err(refusal) = self.cluster.router.change(change).await? else {
+        let Err(error) = self.cluster.router.change(change).await? else {
             return Ok(());
         };
-        refused(match refusal {
-            CatalogRefusal::Changed => return Err(OperationError::Raced),
-            CatalogRefusal::ChangeUnderWay => self.current_change().map_or_else(
+        rejected(match error {
+            CatalogError::Changed => return Err(OperationError::Raced),
+            CatalogError::ChangeUnderWay => self.current_change().map_or_else(
                 || "another membership change is in progress; try again when it has finished".into(),
                 |change| under_way(&change),
             ),
-            CatalogRefusal::NoSuchChange => self.current_change().map_or_else(
+            CatalogError::NoSuchChange => self.current_change().map_or_else(
                 || "no membership change is in progress".into(),
                 |change| format!("the membership change can no longer be cancelled because a node has already joined or left: {}", under_way(&change)),
             ),
-            CatalogRefusal::NoSuchMember => "the node is no longer a cluster member".into(),
-            CatalogRefusal::AlreadyMember => "a cluster member already has this address".into(),
+            CatalogError::NoSuchMember => "the node is no longer a cluster member".into(),
+            CatalogError::AlreadyMember => "a cluster member already has this address".into(),
             other => format!("the cluster rejected the change: {other:?}"),
         })
     }
@@ -415,7 +415,7 @@ fn expect_same_release(report: &ClusterReport) -> Outcome<()> {
         if let Ok(other) = other
             && (other.version != own || other.format != FORMAT)
         {
-            return refused(format!(
+            return rejected(format!(
                 "{node} runs version {} (format {}) but this node runs {own} (format {FORMAT}); finish the upgrade first",
                 other.version, other.format
             ));
@@ -453,13 +453,13 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
             .map(ToString::to_string)
             .collect();
         if have >= needed {
-            return refused(format!(
+            return rejected(format!(
                 "only {answering} of the {} voters of a partition on {node} are reachable, so they cannot agree on its removal; bring {} back online first",
                 voters.len(),
                 down.join(", ")
             ));
         }
-        return refused(format!(
+        return rejected(format!(
             "without {node}, only {have} of {remaining} members would be reachable, but a majority requires {needed}; bring {} back online first, or remove the unreachable member instead",
             down.join(", ")
         ));
@@ -487,8 +487,8 @@ fn under_way(change: &MembersChange) -> String {
     }
 }
 
-fn refused<T>(why: String) -> Outcome<T> {
-    Err(OperationError::Refused(why))
+fn rejected<T>(why: String) -> Outcome<T> {
+    Err(OperationError::Rejected(why))
 }
 
 #[cfg(test)]

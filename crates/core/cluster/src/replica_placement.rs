@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_engine::proto::{CatalogRefusal, ChangeMembers, PartitionRow, catalog, change_members};
+use levada_engine::proto::{CatalogError, ChangeMembers, PartitionRow, catalog, change_members};
 use levada_placement::{
     COPIES, Candidate, Exchange, Plan, RowVersions, Sets, Watch, Work, plan, plan_leaders, set_of,
 };
@@ -137,9 +137,9 @@ async fn write_placement(router: &Router, versions: RowVersions, rows: Vec<Parti
     });
     // After a timeout, or a rejection because the members have changed, the next iteration plans again.
     match router.change(change).await {
-        Ok(Ok(_) | Err(CatalogRefusal::Changed)) => true,
-        Ok(Err(refusal)) => {
-            tracing::error!(?refusal, "the replica placement update was rejected");
+        Ok(Ok(_) | Err(CatalogError::Changed)) => true,
+        Ok(Err(rejection)) => {
+            tracing::error!(refusal = ?rejection, "the replica placement update was rejected");
             false
         }
         Err(error) => {

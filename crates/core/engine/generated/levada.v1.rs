@@ -2136,8 +2136,8 @@ pub mod catalog_outcome {
         Queue(super::QueueRow),
         #[prost(message, tag = "2")]
         Done(super::Done),
-        #[prost(enumeration = "super::CatalogRefusal", tag = "3")]
-        Refusal(i32),
+        #[prost(enumeration = "super::CatalogError", tag = "3")]
+        CommandError(i32),
         #[prost(message, tag = "4")]
         MoveTask(super::MoveTaskRow),
         #[prost(message, tag = "5")]
@@ -2786,7 +2786,7 @@ impl VisibilityResult {
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum CatalogRefusal {
+pub enum CatalogError {
     Unspecified = 0,
     NoSuchQueue = 1,
     ExistsWithOtherAttributes = 2,
@@ -2819,68 +2819,68 @@ pub enum CatalogRefusal {
     /// a value is too large, or the catalog is full
     ValuesFull = 110,
 }
-impl CatalogRefusal {
+impl CatalogError {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "CATALOG_REFUSAL_UNSPECIFIED",
-            Self::NoSuchQueue => "CATALOG_REFUSAL_NO_SUCH_QUEUE",
+            Self::Unspecified => "CATALOG_ERROR_UNSPECIFIED",
+            Self::NoSuchQueue => "CATALOG_ERROR_NO_SUCH_QUEUE",
             Self::ExistsWithOtherAttributes => {
-                "CATALOG_REFUSAL_EXISTS_WITH_OTHER_ATTRIBUTES"
+                "CATALOG_ERROR_EXISTS_WITH_OTHER_ATTRIBUTES"
             }
-            Self::DeletedRecently => "CATALOG_REFUSAL_DELETED_RECENTLY",
-            Self::TaskActive => "CATALOG_REFUSAL_TASK_ACTIVE",
-            Self::NoSuchTask => "CATALOG_REFUSAL_NO_SUCH_TASK",
-            Self::TaskNotRunning => "CATALOG_REFUSAL_TASK_NOT_RUNNING",
-            Self::PurgeInProgress => "CATALOG_REFUSAL_PURGE_IN_PROGRESS",
-            Self::TooManyTags => "CATALOG_REFUSAL_TOO_MANY_TAGS",
-            Self::Changed => "CATALOG_REFUSAL_CHANGED",
-            Self::NoSuchMember => "CATALOG_REFUSAL_NO_SUCH_MEMBER",
-            Self::AlreadyMember => "CATALOG_REFUSAL_ALREADY_MEMBER",
-            Self::ChangeUnderWay => "CATALOG_REFUSAL_CHANGE_UNDER_WAY",
-            Self::NoSuchChange => "CATALOG_REFUSAL_NO_SUCH_CHANGE",
-            Self::StreamExists => "CATALOG_REFUSAL_STREAM_EXISTS",
-            Self::NoSuchStream => "CATALOG_REFUSAL_NO_SUCH_STREAM",
-            Self::TableExists => "CATALOG_REFUSAL_TABLE_EXISTS",
-            Self::NoSuchTable => "CATALOG_REFUSAL_NO_SUCH_TABLE",
-            Self::StreamQueueExists => "CATALOG_REFUSAL_STREAM_QUEUE_EXISTS",
-            Self::TopicExists => "CATALOG_REFUSAL_TOPIC_EXISTS",
-            Self::NoSuchTopic => "CATALOG_REFUSAL_NO_SUCH_TOPIC",
-            Self::NoSuchSubscription => "CATALOG_REFUSAL_NO_SUCH_SUBSCRIPTION",
-            Self::ValuesFull => "CATALOG_REFUSAL_VALUES_FULL",
+            Self::DeletedRecently => "CATALOG_ERROR_DELETED_RECENTLY",
+            Self::TaskActive => "CATALOG_ERROR_TASK_ACTIVE",
+            Self::NoSuchTask => "CATALOG_ERROR_NO_SUCH_TASK",
+            Self::TaskNotRunning => "CATALOG_ERROR_TASK_NOT_RUNNING",
+            Self::PurgeInProgress => "CATALOG_ERROR_PURGE_IN_PROGRESS",
+            Self::TooManyTags => "CATALOG_ERROR_TOO_MANY_TAGS",
+            Self::Changed => "CATALOG_ERROR_CHANGED",
+            Self::NoSuchMember => "CATALOG_ERROR_NO_SUCH_MEMBER",
+            Self::AlreadyMember => "CATALOG_ERROR_ALREADY_MEMBER",
+            Self::ChangeUnderWay => "CATALOG_ERROR_CHANGE_UNDER_WAY",
+            Self::NoSuchChange => "CATALOG_ERROR_NO_SUCH_CHANGE",
+            Self::StreamExists => "CATALOG_ERROR_STREAM_EXISTS",
+            Self::NoSuchStream => "CATALOG_ERROR_NO_SUCH_STREAM",
+            Self::TableExists => "CATALOG_ERROR_TABLE_EXISTS",
+            Self::NoSuchTable => "CATALOG_ERROR_NO_SUCH_TABLE",
+            Self::StreamQueueExists => "CATALOG_ERROR_STREAM_QUEUE_EXISTS",
+            Self::TopicExists => "CATALOG_ERROR_TOPIC_EXISTS",
+            Self::NoSuchTopic => "CATALOG_ERROR_NO_SUCH_TOPIC",
+            Self::NoSuchSubscription => "CATALOG_ERROR_NO_SUCH_SUBSCRIPTION",
+            Self::ValuesFull => "CATALOG_ERROR_VALUES_FULL",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "CATALOG_REFUSAL_UNSPECIFIED" => Some(Self::Unspecified),
-            "CATALOG_REFUSAL_NO_SUCH_QUEUE" => Some(Self::NoSuchQueue),
-            "CATALOG_REFUSAL_EXISTS_WITH_OTHER_ATTRIBUTES" => {
+            "CATALOG_ERROR_UNSPECIFIED" => Some(Self::Unspecified),
+            "CATALOG_ERROR_NO_SUCH_QUEUE" => Some(Self::NoSuchQueue),
+            "CATALOG_ERROR_EXISTS_WITH_OTHER_ATTRIBUTES" => {
                 Some(Self::ExistsWithOtherAttributes)
             }
-            "CATALOG_REFUSAL_DELETED_RECENTLY" => Some(Self::DeletedRecently),
-            "CATALOG_REFUSAL_TASK_ACTIVE" => Some(Self::TaskActive),
-            "CATALOG_REFUSAL_NO_SUCH_TASK" => Some(Self::NoSuchTask),
-            "CATALOG_REFUSAL_TASK_NOT_RUNNING" => Some(Self::TaskNotRunning),
-            "CATALOG_REFUSAL_PURGE_IN_PROGRESS" => Some(Self::PurgeInProgress),
-            "CATALOG_REFUSAL_TOO_MANY_TAGS" => Some(Self::TooManyTags),
-            "CATALOG_REFUSAL_CHANGED" => Some(Self::Changed),
-            "CATALOG_REFUSAL_NO_SUCH_MEMBER" => Some(Self::NoSuchMember),
-            "CATALOG_REFUSAL_ALREADY_MEMBER" => Some(Self::AlreadyMember),
-            "CATALOG_REFUSAL_CHANGE_UNDER_WAY" => Some(Self::ChangeUnderWay),
-            "CATALOG_REFUSAL_NO_SUCH_CHANGE" => Some(Self::NoSuchChange),
-            "CATALOG_REFUSAL_STREAM_EXISTS" => Some(Self::StreamExists),
-            "CATALOG_REFUSAL_NO_SUCH_STREAM" => Some(Self::NoSuchStream),
-            "CATALOG_REFUSAL_TABLE_EXISTS" => Some(Self::TableExists),
-            "CATALOG_REFUSAL_NO_SUCH_TABLE" => Some(Self::NoSuchTable),
-            "CATALOG_REFUSAL_STREAM_QUEUE_EXISTS" => Some(Self::StreamQueueExists),
-            "CATALOG_REFUSAL_TOPIC_EXISTS" => Some(Self::TopicExists),
-            "CATALOG_REFUSAL_NO_SUCH_TOPIC" => Some(Self::NoSuchTopic),
-            "CATALOG_REFUSAL_NO_SUCH_SUBSCRIPTION" => Some(Self::NoSuchSubscription),
-            "CATALOG_REFUSAL_VALUES_FULL" => Some(Self::ValuesFull),
+            "CATALOG_ERROR_DELETED_RECENTLY" => Some(Self::DeletedRecently),
+            "CATALOG_ERROR_TASK_ACTIVE" => Some(Self::TaskActive),
+            "CATALOG_ERROR_NO_SUCH_TASK" => Some(Self::NoSuchTask),
+            "CATALOG_ERROR_TASK_NOT_RUNNING" => Some(Self::TaskNotRunning),
+            "CATALOG_ERROR_PURGE_IN_PROGRESS" => Some(Self::PurgeInProgress),
+            "CATALOG_ERROR_TOO_MANY_TAGS" => Some(Self::TooManyTags),
+            "CATALOG_ERROR_CHANGED" => Some(Self::Changed),
+            "CATALOG_ERROR_NO_SUCH_MEMBER" => Some(Self::NoSuchMember),
+            "CATALOG_ERROR_ALREADY_MEMBER" => Some(Self::AlreadyMember),
+            "CATALOG_ERROR_CHANGE_UNDER_WAY" => Some(Self::ChangeUnderWay),
+            "CATALOG_ERROR_NO_SUCH_CHANGE" => Some(Self::NoSuchChange),
+            "CATALOG_ERROR_STREAM_EXISTS" => Some(Self::StreamExists),
+            "CATALOG_ERROR_NO_SUCH_STREAM" => Some(Self::NoSuchStream),
+            "CATALOG_ERROR_TABLE_EXISTS" => Some(Self::TableExists),
+            "CATALOG_ERROR_NO_SUCH_TABLE" => Some(Self::NoSuchTable),
+            "CATALOG_ERROR_STREAM_QUEUE_EXISTS" => Some(Self::StreamQueueExists),
+            "CATALOG_ERROR_TOPIC_EXISTS" => Some(Self::TopicExists),
+            "CATALOG_ERROR_NO_SUCH_TOPIC" => Some(Self::NoSuchTopic),
+            "CATALOG_ERROR_NO_SUCH_SUBSCRIPTION" => Some(Self::NoSuchSubscription),
+            "CATALOG_ERROR_VALUES_FULL" => Some(Self::ValuesFull),
             _ => None,
         }
     }

@@ -316,8 +316,8 @@ mod tests {
             ..shard.config.clone()
         };
         shard.configure(t(6), closing.clone(), &mut fx);
-        let refused = shard.put(t(7), vec![NewRecord::default()], &mut fx);
-        assert!(refused.closed && refused.positions.is_empty());
+        let rejected = shard.put(t(7), vec![NewRecord::default()], &mut fx);
+        assert!(rejected.closed && rejected.positions.is_empty());
         let opening = ShardConfig {
             version: 3,
             closed: false,

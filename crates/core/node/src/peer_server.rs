@@ -68,7 +68,7 @@ impl PeerHandler for Handler {
         }
         let router = match self.member(from) {
             Ok(router) => router,
-            Err(refusal) => return futures::future::ready(Err(refusal)).boxed(),
+            Err(error) => return futures::future::ready(Err(error)).boxed(),
         };
         let partition = PartitionId(partition);
         async move {

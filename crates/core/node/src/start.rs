@@ -253,14 +253,14 @@ async fn listen(
     let Some(address) = address else {
         return Ok(tokio::spawn(async {}));
     };
-    let refused = |error| StartError::Listen { address, error };
+    let listen_error = |error| StartError::Listen { address, error };
     if let Some(transport) = &environment.transport {
-        let server = TransportServer::bind(&**transport, address).map_err(refused)?;
+        let server = TransportServer::bind(&**transport, address).map_err(listen_error)?;
         return Ok(tokio::spawn(async move {
             server.serve(handler, stop.cancelled_owned()).await
         }));
     }
-    let server = PeerServer::bind(address).await.map_err(refused)?;
+    let server = PeerServer::bind(address).await.map_err(listen_error)?;
     Ok(tokio::spawn(async move {
         server.serve(handler, stop.cancelled_owned()).await
     }))

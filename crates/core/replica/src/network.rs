@@ -48,7 +48,7 @@ pub(crate) mod method {
 }
 
 /// The error codes that a replica returns to a peer.
-pub(crate) mod refusal {
+pub(crate) mod error_code {
     pub(crate) const NO_SUCH_PARTITION: u32 = 100;
     pub(crate) const NOT_FOR_THIS_NODE: u32 = 101;
     pub(crate) const MALFORMED: u32 = 102;
@@ -167,7 +167,7 @@ impl Connection {
             .await
             .inspect_err(|error| {
                 let is_full =
-                    matches!(error, CallError::Remote(error) if error.code == refusal::DISK_FULL);
+                    matches!(error, CallError::Remote(error) if error.code == error_code::DISK_FULL);
                 self.is_full.store(is_full, Ordering::Relaxed);
             })
             .map_err(rpc_error)

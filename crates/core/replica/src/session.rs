@@ -152,7 +152,7 @@ impl Session {
                             }
                             Some((Ok(Ok(matched)), Some(session)))
                         }
-                        Ok(Err(refused)) => Some((Ok(Err(refused)), None)),
+                        Ok(Err(rejection)) => Some((Ok(Err(rejection)), None)),
                         Err(error) => Some((Err(unreadable(error)), None)),
                     },
                 };

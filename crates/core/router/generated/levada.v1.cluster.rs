@@ -205,7 +205,7 @@ pub struct JoinReply {
     pub partitions: u32,
     /// the reason for a rejection; empty on success
     #[prost(string, tag = "4")]
-    pub refusal: ::prost::alloc::string::String,
+    pub error: ::prost::alloc::string::String,
 }
 /// Requests a member's status and that of the partitions that it leads.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -370,7 +370,7 @@ pub struct HandOverRequest {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HandOverReply {
     #[prost(string, tag = "1")]
-    pub refusal: ::prost::alloc::string::String,
+    pub error: ::prost::alloc::string::String,
 }
 /// Sent to any member by a node that finds no leader, to check whether the node is still a member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -482,7 +482,7 @@ pub struct BackupClose {
 pub struct BackupReply {
     /// the reason for a rejection; empty on success
     #[prost(string, tag = "1")]
-    pub refusal: ::prost::alloc::string::String,
+    pub error: ::prost::alloc::string::String,
     #[prost(uint32, tag = "2")]
     pub session: u32,
     #[prost(uint64, tag = "3")]

@@ -53,7 +53,7 @@ impl Router {
         let route = self.route(partition).ok_or(RouteError::Unavailable)?;
         loop {
             let leader = route.leader();
-            let refusal = match leader {
+            let failure = match leader {
                 Some(node) if node == self.node() => {
                     let question = Question {
                         from: node,
@@ -63,7 +63,7 @@ impl Router {
                     };
                     match self.answer(question).await {
                         Ok(answer) => return Ok(answer),
-                        Err(refusal) => Some(CallError::Remote(refusal)),
+                        Err(failure) => Some(CallError::Remote(failure)),
                     }
                 }
                 Some(node) => match self.members().peer(node) {
@@ -85,7 +85,7 @@ impl Router {
                 },
                 None => None,
             };
-            if let Some(error) = refusal.and_then(final_error) {
+            if let Some(error) = failure.and_then(final_error) {
                 return Err(error);
             }
             let pause = if leader.is_none() {
@@ -123,13 +123,13 @@ impl Router {
 /// The error to return to the caller; `None` if a retry may succeed.
 fn final_error(error: CallError) -> Option<RouteError> {
     match error {
-        CallError::Remote(refusal) => match refusal.code {
+        CallError::Remote(remote) => match remote.code {
             NOT_LEADER | UNKNOWN | NO_REPLICA => None,
-            TIER_UNREADABLE => Some(RouteError::TierUnreadable(refusal.message)),
-            UNREADABLE => Some(RouteError::Unreadable(refusal.message)),
+            TIER_UNREADABLE => Some(RouteError::TierUnreadable(remote.message)),
+            UNREADABLE => Some(RouteError::Unreadable(remote.message)),
             _ => {
                 // The node is starting, runs another version, or is not the leader. Another node may succeed.
-                tracing::debug!(%refusal, "the partition's leader rejected a query");
+                tracing::debug!(refusal = %remote, "the partition's leader rejected a query");
                 None
             }
         },

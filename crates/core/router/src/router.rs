@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{
-    Catalog, CatalogRefusal, Outcome, catalog, catalog_outcome, command, outcome,
+    Catalog, CatalogError, Outcome, catalog, catalog_outcome, command, outcome,
 };
 use levada_replica::{Group, Replicas};
 use levada_rpc::PeerState;
@@ -33,7 +33,7 @@ use crate::waiters::Waiters;
 use crate::{CopyTask, RouteError, Supervisor};
 
 /// The result of a catalog change. The outer error is a routing failure; the inner error is the catalog's rejection.
-pub type Change<T> = Result<Result<T, CatalogRefusal>, RouteError>;
+pub type Change<T> = Result<Result<T, CatalogError>, RouteError>;
 
 /// How long a request may take, leaving time for an election and a second try before an SDK gives up.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -433,8 +433,8 @@ impl Router {
             return Err(RouteError::Unavailable);
         };
         Ok(match outcome.kind.ok_or(RouteError::Unavailable)? {
-            catalog_outcome::Kind::Refusal(r) => {
-                Err(CatalogRefusal::try_from(r).unwrap_or_default())
+            catalog_outcome::Kind::CommandError(r) => {
+                Err(CatalogError::try_from(r).unwrap_or_default())
             }
             kind => Ok(kind),
         })
@@ -500,9 +500,9 @@ impl Router {
 
 /// Handles a catalog outcome that the caller did not match. An error is passed through. Any other outcome has the wrong
 /// type for the command, which is a bug, and is logged.
-pub fn unexpected<T>(outcome: Result<catalog_outcome::Kind, CatalogRefusal>) -> Change<T> {
+pub fn unexpected<T>(outcome: Result<catalog_outcome::Kind, CatalogError>) -> Change<T> {
     match outcome {
-        Err(refusal) => Ok(Err(refusal)),
+        Err(error) => Ok(Err(error)),
         Ok(kind) => {
             tracing::error!(
                 ?kind,

@@ -77,7 +77,7 @@ pub(crate) async fn connect(
     };
     match tokio::time::timeout(timeout, connecting).await {
         Ok(Ok(channel)) => Ok(channel),
-        Ok(Err(error)) if refused(&error) => Err(DialError::Refused),
+        Ok(Err(error)) if is_connection_refused(&error) => Err(DialError::Refused),
         Ok(Err(error)) => Err(DialError::Connect(describe(&error))),
         Err(_elapsed) => Err(DialError::TimedOut),
     }
@@ -138,7 +138,7 @@ async fn open_link(
     Ok((link, client.link(request).await?))
 }
 
-fn refused(error: &tonic::transport::Error) -> bool {
+fn is_connection_refused(error: &tonic::transport::Error) -> bool {
     let mut source = error.source();
     while let Some(error) = source {
         let io = error.downcast_ref::<io::Error>();

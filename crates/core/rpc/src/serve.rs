@@ -177,13 +177,13 @@ impl Served {
     async fn open(&self, open: Frame) -> Result<(), Ended> {
         let call = open.call;
         let Ok(permit) = Arc::clone(&self.streams).try_acquire_owned() else {
-            return self.refuse_stream(call).await;
+            return self.reject_stream(call).await;
         };
         let (outbound, inbound) = match self.link.open_stream(call) {
             Ok(stream) => stream,
             Err(NoStream::Ended) => return Err(Ended),
             Err(NoStream::Taken) => return Ok(()),
-            Err(NoStream::TooMany) => return self.refuse_stream(call).await,
+            Err(NoStream::TooMany) => return self.reject_stream(call).await,
         };
         let served = match &self.peers {
             Some(peers) if open.method == relay::METHOD && peers.may_relay_for(self.from.node) => {
@@ -200,7 +200,7 @@ impl Served {
         Ok(())
     }
 
-    async fn refuse_stream(&self, call: u64) -> Result<(), Ended> {
+    async fn reject_stream(&self, call: u64) -> Result<(), Ended> {
         self.send(frame(call, FrameKind::StreamStop)).await?;
         self.send(frame(call, FrameKind::StreamClose)).await
     }

@@ -141,7 +141,7 @@ impl DiskFile for RealFile {
     #[cfg(target_os = "linux")]
     fn uncache(&self) {
         // A failure only wastes page cache.
-        let _refused = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
+        let _ignored = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }
 }
 

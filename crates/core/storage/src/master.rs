@@ -60,7 +60,7 @@ pub enum MasterKeyError {
     },
     /// The master key is unavailable, or the wrapped key is corrupt.
     #[error("failed to encrypt or decrypt the data key with the master key {name}: {reason}")]
-    Refused {
+    Failed {
         /// The name of the master key.
         name: String,
         /// A description of the failure.
@@ -111,7 +111,7 @@ impl MasterKeys {
                 master,
                 key: BASE64_STANDARD.encode(wrapped),
             }),
-            Err(reason) => Err(MasterKeyError::Refused {
+            Err(reason) => Err(MasterKeyError::Failed {
                 name: master,
                 reason,
             }),
@@ -149,7 +149,7 @@ impl MasterKeys {
         let key = bytes
             .map_err(|e| e.to_string())
             .and_then(|bytes| master.unwrap(&bytes));
-        key.map_err(|reason| MasterKeyError::Refused {
+        key.map_err(|reason| MasterKeyError::Failed {
             name: wanted.clone(),
             reason,
         })

@@ -75,30 +75,30 @@ impl Default for Headroom {
 /// not flap.
 #[derive(Debug)]
 pub struct SpaceWatch {
-    refuse_below_bytes: u64,
+    reject_below_bytes: u64,
     accept_above_bytes: u64,
-    refusing: bool,
+    is_rejecting: bool,
 }
 
 impl SpaceWatch {
     /// Rejects writes below `reject_below_bytes`, and accepts them again once 25 % more than that is free.
-    pub fn new(refuse_below_bytes: u64) -> Self {
+    pub fn new(reject_below_bytes: u64) -> Self {
         Self {
-            refuse_below_bytes,
-            accept_above_bytes: refuse_below_bytes.saturating_add(refuse_below_bytes / 4),
-            refusing: false,
+            reject_below_bytes,
+            accept_above_bytes: reject_below_bytes.saturating_add(reject_below_bytes / 4),
+            is_rejecting: false,
         }
     }
 
     /// Whether writes are accepted with this much free space.
     pub fn judge(&mut self, Space { free_bytes, .. }: Space) -> bool {
-        let floor = if self.refusing {
+        let floor = if self.is_rejecting {
             self.accept_above_bytes
         } else {
-            self.refuse_below_bytes
+            self.reject_below_bytes
         };
-        self.refusing = free_bytes < floor;
-        !self.refusing
+        self.is_rejecting = free_bytes < floor;
+        !self.is_rejecting
     }
 }
 

@@ -17,8 +17,8 @@ fn set_aside_moves_the_contents_of_a_mount_point() {
     if let Some(path) = std::env::var_os(MOUNTED) {
         let path = Path::new(&path);
         let beside = path.with_file_name("beside");
-        let refused = std::fs::rename(path, beside).unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::ResourceBusy);
+        let rename_error = std::fs::rename(path, beside).unwrap_err();
+        assert_eq!(rename_error.kind(), io::ErrorKind::ResourceBusy);
         let was = DataDir::open(path).unwrap().node_id();
         let aside = DataDir::open(path).unwrap().set_aside().unwrap();
         // The mounted log directory stays, and its contents were set aside inside it.

@@ -6,7 +6,7 @@ use rsa::pkcs8::{
 };
 use rsa::signature::hazmat::{PrehashSigner as _, PrehashVerifier as _};
 
-use crate::Refused;
+use crate::KeyError;
 
 /// A curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,33 +45,33 @@ macro_rules! on {
     };
 }
 
-fn refused<E>(_: E) -> Refused {
-    Refused
+fn key_error<E>(_: E) -> KeyError {
+    KeyError
 }
 
 /// Generates a private key.
-pub(crate) fn generate(curve: Curve) -> Result<Vec<u8>, Refused> {
+pub(crate) fn generate(curve: Curve) -> Result<Vec<u8>, KeyError> {
     on!(curve, of => {
         let key = of::SecretKey::generate_from_rng(&mut rand::rng());
-        Ok(key.to_pkcs8_der().map_err(refused)?.as_bytes().to_vec())
+        Ok(key.to_pkcs8_der().map_err(key_error)?.as_bytes().to_vec())
     })
 }
 
 /// Derives the public key from a private key.
-pub(crate) fn public(curve: Curve, private: &[u8]) -> Result<Vec<u8>, Refused> {
+pub(crate) fn public(curve: Curve, private: &[u8]) -> Result<Vec<u8>, KeyError> {
     on!(curve, of => {
-        let key = of::SecretKey::from_pkcs8_der(private).map_err(refused)?;
+        let key = of::SecretKey::from_pkcs8_der(private).map_err(key_error)?;
         let public = key.public_key().to_public_key_der();
-        Ok(public.map_err(refused)?.into_vec())
+        Ok(public.map_err(key_error)?.into_vec())
     })
 }
 
 /// Signs a digest.
-pub(crate) fn sign(curve: Curve, private: &[u8], digest: &[u8]) -> Result<Vec<u8>, Refused> {
+pub(crate) fn sign(curve: Curve, private: &[u8], digest: &[u8]) -> Result<Vec<u8>, KeyError> {
     on!(curve, of => {
-        let key = of::SecretKey::from_pkcs8_der(private).map_err(refused)?;
+        let key = of::SecretKey::from_pkcs8_der(private).map_err(key_error)?;
         let signature: of::ecdsa::Signature =
-            of::ecdsa::SigningKey::from(key).sign_prehash(digest).map_err(refused)?;
+            of::ecdsa::SigningKey::from(key).sign_prehash(digest).map_err(key_error)?;
         Ok(signature.to_der().as_bytes().to_vec())
     })
 }
@@ -82,22 +82,22 @@ pub(crate) fn verify(
     private: &[u8],
     digest: &[u8],
     signature: &[u8],
-) -> Result<(), Refused> {
+) -> Result<(), KeyError> {
     on!(curve, of => {
-        let key = of::SecretKey::from_pkcs8_der(private).map_err(refused)?;
-        let signature = of::ecdsa::Signature::from_der(signature).map_err(refused)?;
+        let key = of::SecretKey::from_pkcs8_der(private).map_err(key_error)?;
+        let signature = of::ecdsa::Signature::from_der(signature).map_err(key_error)?;
         of::ecdsa::VerifyingKey::from(key.public_key())
             .verify_prehash(digest, &signature)
-            .map_err(refused)
+            .map_err(key_error)
     })
 }
 
 /// Computes the ECDH shared secret from a private key and a peer's public key.
-pub(crate) fn agree(curve: Curve, private: &[u8], public: &[u8]) -> Result<Vec<u8>, Refused> {
+pub(crate) fn agree(curve: Curve, private: &[u8], public: &[u8]) -> Result<Vec<u8>, KeyError> {
     macro_rules! with {
         ($of:ident) => {{
-            let key = $of::SecretKey::from_pkcs8_der(private).map_err(refused)?;
-            let other = $of::PublicKey::from_public_key_der(public).map_err(refused)?;
+            let key = $of::SecretKey::from_pkcs8_der(private).map_err(key_error)?;
+            let other = $of::PublicKey::from_public_key_der(public).map_err(key_error)?;
             Ok(key.diffie_hellman(&other).raw_secret_bytes().to_vec())
         }};
     }
@@ -105,6 +105,6 @@ pub(crate) fn agree(curve: Curve, private: &[u8], public: &[u8]) -> Result<Vec<u
         Curve::P256 => with!(p256),
         Curve::P384 => with!(p384),
         Curve::P521 => with!(p521),
-        Curve::K256 => Err(Refused),
+        Curve::K256 => Err(KeyError),
     }
 }

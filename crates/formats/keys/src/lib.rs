@@ -23,4 +23,4 @@ pub use wrap::unwrapped;
 /// A cryptographic operation failed. The error has no details, because they could leak information about the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the cryptographic operation failed or is not supported by this key")]
-pub struct Refused;
+pub struct KeyError;

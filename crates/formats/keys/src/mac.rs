@@ -4,7 +4,7 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use rand::Rng as _;
 use sha2::{Sha224, Sha256, Sha384, Sha512};
 
-use crate::{Hash, Refused};
+use crate::{Hash, KeyError};
 
 /// An HMAC key. Its secret is as long as the hash function's digest.
 pub struct Mac<'s> {
@@ -18,7 +18,7 @@ macro_rules! with_function {
         macro_rules! of {
             ($function:ty) => {{
                 let mut $state =
-                    Hmac::<$function>::new_from_slice($mac.secret).map_err(|_| Refused)?;
+                    Hmac::<$function>::new_from_slice($mac.secret).map_err(|_| KeyError)?;
                 $state.update($message);
                 $made
             }};
@@ -49,7 +49,7 @@ impl<'s> Mac<'s> {
     ///
     /// # Errors
     /// Never fails in practice, because HMAC accepts a secret of any length.
-    pub fn make(&self, message: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn make(&self, message: &[u8]) -> Result<Vec<u8>, KeyError> {
         with_function!(self, message, |state| Ok(state
             .finalize()
             .into_bytes()
@@ -60,9 +60,9 @@ impl<'s> Mac<'s> {
     ///
     /// # Errors
     /// The HMAC does not match.
-    pub fn check(&self, message: &[u8], code: &[u8]) -> Result<(), Refused> {
+    pub fn check(&self, message: &[u8], code: &[u8]) -> Result<(), KeyError> {
         with_function!(self, message, |state| state
             .verify_slice(code)
-            .map_err(|_| Refused))
+            .map_err(|_| KeyError))
     }
 }

@@ -7,7 +7,7 @@ use sha1::Sha1;
 use sha2::{Sha256, Sha384, Sha512};
 
 use crate::curves::{self, Curve};
-use crate::{Hash, Refused};
+use crate::{Hash, KeyError};
 
 /// The algorithm of a key pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +36,8 @@ pub struct Pair<'p> {
     private: &'p [u8],
 }
 
-fn refused<E>(_: E) -> Refused {
-    Refused
+fn key_error<E>(_: E) -> KeyError {
+    KeyError
 }
 
 impl<'p> Pair<'p> {
@@ -45,11 +45,11 @@ impl<'p> Pair<'p> {
     ///
     /// # Errors
     /// The system's random number generator failed.
-    pub fn generate(kind: Kind) -> Result<Vec<u8>, Refused> {
+    pub fn generate(kind: Kind) -> Result<Vec<u8>, KeyError> {
         match kind {
             Kind::Rsa(bits) => {
-                let key = PrivateKey::new(&mut rand::rng(), bits).map_err(refused)?;
-                Ok(key.to_pkcs8_der().map_err(refused)?.as_bytes().to_vec())
+                let key = PrivateKey::new(&mut rand::rng(), bits).map_err(key_error)?;
+                Ok(key.to_pkcs8_der().map_err(key_error)?.as_bytes().to_vec())
             }
             Kind::Curve(curve) => curves::generate(curve),
         }
@@ -60,20 +60,20 @@ impl<'p> Pair<'p> {
         Self { kind, private }
     }
 
-    fn rsa(&self) -> Result<PrivateKey, Refused> {
+    fn rsa(&self) -> Result<PrivateKey, KeyError> {
         let Kind::Rsa(bits) = self.kind else {
-            return Err(Refused);
+            return Err(KeyError);
         };
-        let key = PrivateKey::from_pkcs8_der(self.private).map_err(refused)?;
+        let key = PrivateKey::from_pkcs8_der(self.private).map_err(key_error)?;
         if bits == 0 || key.size() * 8 == bits {
             Ok(key)
         } else {
-            Err(Refused)
+            Err(KeyError)
         }
     }
 
     /// The length of the RSA modulus in bytes, which is also that of ciphertexts and signatures.
-    pub(crate) fn modulus_len(&self) -> Result<usize, Refused> {
+    pub(crate) fn modulus_len(&self) -> Result<usize, KeyError> {
         Ok(self.rsa()?.size())
     }
 
@@ -81,11 +81,11 @@ impl<'p> Pair<'p> {
     ///
     /// # Errors
     /// The private key is not a valid key of this kind.
-    pub fn public(&self) -> Result<Vec<u8>, Refused> {
+    pub fn public(&self) -> Result<Vec<u8>, KeyError> {
         match self.kind {
             Kind::Rsa(_) => {
                 let public: PublicKey = self.rsa()?.to_public_key();
-                Ok(public.to_public_key_der().map_err(refused)?.into_vec())
+                Ok(public.to_public_key_der().map_err(key_error)?.into_vec())
             }
             Kind::Curve(curve) => curves::public(curve, self.private),
         }
@@ -95,7 +95,7 @@ impl<'p> Pair<'p> {
     ///
     /// # Errors
     /// The digest has the wrong length, or the scheme does not match the key.
-    pub fn sign(&self, scheme: Scheme, hash: Hash, digest: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn sign(&self, scheme: Scheme, hash: Hash, digest: &[u8]) -> Result<Vec<u8>, KeyError> {
         let signature = match (self.kind, scheme, hash) {
             (Kind::Curve(curve), Scheme::Ecdsa, _) => {
                 return curves::sign(curve, self.private, digest);
@@ -106,9 +106,9 @@ impl<'p> Pair<'p> {
             (_, Scheme::Pss, Hash::Sha256) => self.rsa()?.pss_sign_prehash::<Sha256>(digest),
             (_, Scheme::Pss, Hash::Sha384) => self.rsa()?.pss_sign_prehash::<Sha384>(digest),
             (_, Scheme::Pss, Hash::Sha512) => self.rsa()?.pss_sign_prehash::<Sha512>(digest),
-            _ => return Err(Refused),
+            _ => return Err(KeyError),
         };
-        signature.map_err(refused)
+        signature.map_err(key_error)
     }
 
     /// Verifies the signature of a digest.
@@ -121,7 +121,7 @@ impl<'p> Pair<'p> {
         hash: Hash,
         digest: &[u8],
         signature: &[u8],
-    ) -> Result<(), Refused> {
+    ) -> Result<(), KeyError> {
         if let (Kind::Curve(curve), Scheme::Ecdsa) = (self.kind, scheme) {
             return curves::verify(curve, self.private, digest, signature);
         }
@@ -139,47 +139,47 @@ impl<'p> Pair<'p> {
             (Scheme::Pss, Hash::Sha256) => key.pss_verify_prehash::<Sha256>(digest, signature),
             (Scheme::Pss, Hash::Sha384) => key.pss_verify_prehash::<Sha384>(digest, signature),
             (Scheme::Pss, Hash::Sha512) => key.pss_verify_prehash::<Sha512>(digest, signature),
-            _ => return Err(Refused),
+            _ => return Err(KeyError),
         };
-        verified.map_err(refused)
+        verified.map_err(key_error)
     }
 
     /// Encrypts with RSA-OAEP, using SHA-1 or SHA-256.
     ///
     /// # Errors
     /// The plaintext is too long, or the key is not an RSA key.
-    pub fn encrypt(&self, with_sha1: bool, text: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn encrypt(&self, with_sha1: bool, text: &[u8]) -> Result<Vec<u8>, KeyError> {
         let key = self.rsa()?.to_public_key();
         let ciphertext = if with_sha1 {
             key.oaep_encrypt::<Sha1>(text)
         } else {
             key.oaep_encrypt::<Sha256>(text)
         };
-        ciphertext.map_err(refused)
+        ciphertext.map_err(key_error)
     }
 
     /// Decrypts an RSA-OAEP ciphertext.
     ///
     /// # Errors
     /// The ciphertext is invalid for this key.
-    pub fn decrypt(&self, with_sha1: bool, ciphertext: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn decrypt(&self, with_sha1: bool, ciphertext: &[u8]) -> Result<Vec<u8>, KeyError> {
         let key = self.rsa()?;
         let text = if with_sha1 {
             key.oaep_decrypt::<Sha1>(ciphertext)
         } else {
             key.oaep_decrypt::<Sha256>(ciphertext)
         };
-        text.map_err(refused)
+        text.map_err(key_error)
     }
 
     /// Computes the ECDH shared secret with a peer's public key. The result is the raw x-coordinate, not hashed.
     ///
     /// # Errors
     /// The public key is invalid, or is on another curve.
-    pub fn agree(&self, public: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn agree(&self, public: &[u8]) -> Result<Vec<u8>, KeyError> {
         match self.kind {
             Kind::Curve(curve) => curves::agree(curve, self.private, public),
-            Kind::Rsa(_) => Err(Refused),
+            Kind::Rsa(_) => Err(KeyError),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Checks that the output of a key verifies only with the same key. `tests/clients` verifies it with other programs.
 
-use crate::{Curve, Hash, Kind, Mac, Pair, Refused, Scheme};
+use crate::{Curve, Hash, KeyError, Kind, Mac, Pair, Scheme};
 
 const CURVES: [(Curve, Hash); 4] = [
     (Curve::P256, Hash::Sha256),
@@ -21,18 +21,18 @@ fn curve_keys_sign_and_derive_shared_secrets() {
             pair.verify(Scheme::Ecdsa, hash, digest, signature)
         };
         assert_eq!(check(&mine, &digest, &signature), Ok(()));
-        assert_eq!(check(&yours, &digest, &signature), Err(Refused));
+        assert_eq!(check(&yours, &digest, &signature), Err(KeyError));
         assert_eq!(
             check(&mine, &hash.digest(b"hallo"), &signature),
-            Err(Refused)
+            Err(KeyError)
         );
-        assert_eq!(check(&mine, &digest, &signature[1..]), Err(Refused));
-        assert_eq!(check(&mine, &digest, b""), Err(Refused));
-        assert_eq!(mine.sign(Scheme::Pss, hash, &digest), Err(Refused));
+        assert_eq!(check(&mine, &digest, &signature[1..]), Err(KeyError));
+        assert_eq!(check(&mine, &digest, b""), Err(KeyError));
+        assert_eq!(mine.sign(Scheme::Pss, hash, &digest), Err(KeyError));
         let agreed = mine.agree(&yours.public().unwrap());
         assert_eq!(agreed.is_ok(), curve != Curve::K256);
         assert_eq!(agreed, yours.agree(&mine.public().unwrap()));
-        assert_eq!(mine.agree(b"no key"), Err(Refused));
+        assert_eq!(mine.agree(b"no key"), Err(KeyError));
     }
 }
 
@@ -54,8 +54,11 @@ fn rsa_signs_and_encrypts() {
     for (with_sha1, longest) in [(true, 214), (false, 190)] {
         let ciphertext = pair.encrypt(with_sha1, &vec![7; longest]).unwrap();
         assert_eq!(pair.decrypt(with_sha1, &ciphertext), Ok(vec![7; longest]));
-        assert_eq!(pair.decrypt(!with_sha1, &ciphertext), Err(Refused));
-        assert_eq!(pair.encrypt(with_sha1, &vec![7; longest + 1]), Err(Refused));
+        assert_eq!(pair.decrypt(!with_sha1, &ciphertext), Err(KeyError));
+        assert_eq!(
+            pair.encrypt(with_sha1, &vec![7; longest + 1]),
+            Err(KeyError)
+        );
     }
 }
 
@@ -67,7 +70,7 @@ fn hmac_verifies_only_the_original_message() {
         let code = mac.make(b"hello").unwrap();
         assert_eq!(code.len(), hash.len());
         assert_eq!(mac.check(b"hello", &code), Ok(()));
-        assert_eq!(mac.check(b"hallo", &code), Err(Refused));
-        assert_eq!(mac.check(b"hello", &code[1..]), Err(Refused));
+        assert_eq!(mac.check(b"hallo", &code), Err(KeyError));
+        assert_eq!(mac.check(b"hello", &code[1..]), Err(KeyError));
     }
 }

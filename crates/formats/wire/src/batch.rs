@@ -60,7 +60,7 @@ pub struct BatchResultErrorEntry {
 
 impl BatchResultErrorEntry {
     /// Creates an entry that was rejected with `error`.
-    pub fn refused(id: impl Into<String>, error: &SqsError) -> Self {
+    pub fn from_error(id: impl Into<String>, error: &SqsError) -> Self {
         Self {
             id: id.into(),
             sender_fault: true,

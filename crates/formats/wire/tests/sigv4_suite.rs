@@ -63,7 +63,7 @@ fn check(request: &str, context: &Value) -> Result<(), String> {
 
 #[test]
 fn aws_test_suite_signatures_verify() {
-    let (mut taken, mut refused) = (0, Vec::new());
+    let (mut taken, mut rejected) = (0, Vec::new());
     for case in fs::read_dir(suite()).unwrap() {
         let case = case.unwrap().path();
         // The secret key is in the context file.
@@ -80,11 +80,11 @@ fn aws_test_suite_signatures_verify() {
             let name = case.file_name().unwrap().to_string_lossy();
             match check(&fs::read_to_string(file).unwrap(), &context) {
                 Ok(()) => taken += 1,
-                Err(why) => refused.push(format!("{name}, {location}: {why}")),
+                Err(why) => rejected.push(format!("{name}, {location}: {why}")),
             }
         }
     }
-    refused.sort();
+    rejected.sort();
     let expected = [
         // A space in the request line is not HTTP.
         "get-space-normalized, header: invalid uri character",
@@ -92,6 +92,6 @@ fn aws_test_suite_signatures_verify() {
         // The suite adds the token after signing the URL. Levada requires the whole query to be signed.
         "post-sts-header-after, query: SignatureDoesNotMatch",
     ];
-    assert_eq!(refused, expected);
+    assert_eq!(rejected, expected);
     assert!(taken >= 59, "{taken}");
 }

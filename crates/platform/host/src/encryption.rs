@@ -79,7 +79,7 @@ pub enum KeyProblem {
 
 /// The error of a KMS key check.
 #[derive(Debug)]
-pub struct KeyRefusal {
+pub struct KeyAccessError {
     /// The kind of error.
     pub problem: KeyProblem,
     /// The message of the KMS error.
@@ -88,8 +88,8 @@ pub struct KeyRefusal {
 
 impl KeyProblem {
     /// Combines the problem with the message of a KMS error.
-    pub fn with(self, error: AwsError) -> KeyRefusal {
-        KeyRefusal {
+    pub fn with(self, error: AwsError) -> KeyAccessError {
+        KeyAccessError {
             problem: self,
             message: error.message.into_owned(),
         }

@@ -61,7 +61,7 @@ impl From<IdentityError> for Failure {
     fn from(error: IdentityError) -> Self {
         let (kind, message) = match error {
             IdentityError::Route(error) => return error.into(),
-            IdentityError::Refused { kind, message } => (kind, message),
+            IdentityError::Rejected { kind, message } => (kind, message),
         };
         let kind = match kind {
             Kind::NoSuchEntity => IamErrorKind::NoSuchEntity,
@@ -98,7 +98,7 @@ impl Failure {
     /// Converts the error of a catalog update. `full` creates the service's error for a full catalog.
     pub fn of_document(error: DocumentError<AwsError>, full: fn(String) -> AwsError) -> Self {
         match error {
-            DocumentError::Refused(error) => error.into(),
+            DocumentError::Rejected(error) => error.into(),
             DocumentError::Route(error) => error.into(),
             DocumentError::Full => full(error.to_string()).into(),
         }

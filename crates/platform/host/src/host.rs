@@ -15,7 +15,7 @@ use crate::auth::access::Access;
 use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
 use crate::delivery::{RouteMemory, Status, WriteWindow};
-use crate::encryption::{Encryption, KeyProblem, KeyRefusal, KeyUse};
+use crate::encryption::{Encryption, KeyAccessError, KeyProblem, KeyUse};
 use crate::expressions::Expressions;
 use crate::failure::Failure;
 use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, CONNECTION_ANSWERS_BYTES_MAX};
@@ -348,7 +348,7 @@ impl Host {
     ///
     /// # Errors
     /// Keys are enforced, and this one is unusable or denied to the caller.
-    pub fn check_key(&self, caller: &Caller, key_use: &KeyUse<'_>) -> Result<(), KeyRefusal> {
+    pub fn check_key(&self, caller: &Caller, key_use: &KeyUse<'_>) -> Result<(), KeyAccessError> {
         match &self.ports.keys {
             _ if self.encryption() != Encryption::Present => Ok(()),
             Some(keys) => keys.check(self, caller, key_use),

@@ -17,7 +17,7 @@ use crate::auth::caller::Caller;
 use crate::auth::resource::Resource;
 use crate::buckets::{BucketActor, ObjectLocation};
 use crate::delivery::{Credit, Target};
-use crate::encryption::{KeyRefusal, KeyUse};
+use crate::encryption::{KeyAccessError, KeyUse};
 use crate::host::Host;
 use crate::service::Pending;
 
@@ -158,7 +158,12 @@ pub trait Buckets: Send + Sync {
 /// KMS.
 pub trait Keys: Send + Sync {
     /// Checks that a key is usable and that the caller may use it.
-    fn check(&self, host: &Host, caller: &Caller, key_use: &KeyUse<'_>) -> Result<(), KeyRefusal>;
+    fn check(
+        &self,
+        host: &Host,
+        caller: &Caller,
+        key_use: &KeyUse<'_>,
+    ) -> Result<(), KeyAccessError>;
 }
 
 /// CloudWatch.

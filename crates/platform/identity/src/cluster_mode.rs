@@ -112,7 +112,7 @@ impl Identity {
             match self.store_mode(now_ms).await {
                 Ok(mode) => break (mode, true),
                 // The catalog is current, but full or in an old format. A failed write does not affect the choice.
-                Err(IdentityError::Refused { .. }) => {
+                Err(IdentityError::Rejected { .. }) => {
                     let (mode, _) =
                         self.read_here(AccountId::DEFAULT, now_ms, |t| self.choose_mode(t));
                     break (mode, false);

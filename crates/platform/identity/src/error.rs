@@ -41,7 +41,7 @@ pub enum Kind {
 pub enum IdentityError {
     /// A client error.
     #[error("{message}")]
-    Refused {
+    Rejected {
         /// The error's category.
         kind: Kind,
         /// The message, as AWS words it.
@@ -55,7 +55,7 @@ pub enum IdentityError {
 impl IdentityError {
     /// Creates a client error.
     pub(crate) fn new(kind: Kind, message: impl Into<Cow<'static, str>>) -> Self {
-        Self::Refused {
+        Self::Rejected {
             kind,
             message: message.into(),
         }

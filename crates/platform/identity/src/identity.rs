@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError};
-use levada_engine::proto::{CatalogRefusal, ValueWrite};
+use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_types::{AccountId, boxed};
 use tokio::sync::{Mutex, SetOnce};
 use tokio::time::Instant;
@@ -396,7 +396,7 @@ impl Identity {
                 }
                 Ok(true)
             }
-            Err(CatalogRefusal::Changed) => Ok(false),
+            Err(CatalogError::Changed) => Ok(false),
             Err(_) => Err(IdentityError::new(
                 Kind::LimitExceeded,
                 "The cluster's metadata catalog is full. Delete unused users, policies or other resources.",

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use levada_policy::iam::{self, Policies, Refusal};
+use levada_policy::iam::{self, Denial, Policies};
 use levada_types::AccountId;
 use levada_wire::sigv4::{Signature, SigningKey};
 use ring::hmac;
@@ -298,7 +298,7 @@ impl Principal {
         request: &iam::Request<'_>,
         owner: AccountId,
         resource: Option<&iam::Policy>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Denial> {
         let policies = Policies {
             is_root: self.is_root(),
             is_foreign: owner != self.account,

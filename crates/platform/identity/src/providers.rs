@@ -207,7 +207,7 @@ impl Transaction<'_> {
             IdentityError::new(Kind::AccessDenied, message)
         };
         let invalid = |message: String| IdentityError::new(Kind::InvalidToken, message);
-        let refused = |error| {
+        let to_error = |error| {
             match error {
             TokenError::Invalid => invalid("The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)".to_owned()),
             TokenError::NoKey => invalid("Couldn't retrieve verification key from your identity provider,  please reference AssumeRoleWithWebIdentity documentation for requirements".to_owned()),
@@ -215,7 +215,7 @@ impl Transaction<'_> {
             TokenError::Expired => IdentityError::new(Kind::ExpiredToken, "Token expired"),
         }
         };
-        let claims = web_tokens::read(token).map_err(refused)?;
+        let claims = web_tokens::read(token).map_err(to_error)?;
         let (account, name) = parse_role_arn(request.role_arn).ok_or_else(denied)?;
         let of_account = self.of_account(account);
         let issuer = name_of(&claims.iss);
@@ -225,7 +225,7 @@ impl Transaction<'_> {
                 claims.iss
             ))
         })?;
-        web_tokens::verify(token, &provider.keys, self.now_ms).map_err(refused)?;
+        web_tokens::verify(token, &provider.keys, self.now_ms).map_err(to_error)?;
         let mut names = claims.aud.names().iter();
         let audience = names.find(|name| provider.audiences.contains(*name));
         let audience = audience.ok_or_else(|| invalid("Incorrect token audience".to_owned()))?;

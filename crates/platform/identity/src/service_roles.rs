@@ -131,13 +131,13 @@ impl Transaction<'_> {
         suffix: Option<&str>,
         description: Option<&str>,
     ) -> Result<Role, IdentityError> {
-        let refused = |message| Err(IdentityError::new(Kind::InvalidInput, message));
+        let reject = |message| Err(IdentityError::new(Kind::InvalidInput, message));
         if suffix.is_some() && WITHOUT_SUFFIX.contains(&service) {
-            return refused(format!("Custom suffix is not allowed for {service}"));
+            return reject(format!("Custom suffix is not allowed for {service}"));
         }
         let (path, name) = service_role(service, suffix);
         if self.find::<Role>(&name).is_some() {
-            return refused(format!(
+            return reject(format!(
                 "Service role name {name} has been taken in this account, please try a different suffix."
             ));
         }

@@ -317,7 +317,7 @@ impl Transaction<'_> {
         caller: &Principal,
         secs: u32,
     ) -> Result<Session, IdentityError> {
-        refuse_sessions(caller, "GetSessionToken")?;
+        reject_temporary_key(caller, "GetSessionToken")?;
         let token = SessionToken {
             account: caller.account.to_string(),
             user: match &caller.actor {
@@ -341,7 +341,7 @@ impl Transaction<'_> {
         secs: u32,
         request: SessionRequest<'_>,
     ) -> Result<Session, IdentityError> {
-        refuse_sessions(caller, "GetFederationToken")?;
+        reject_temporary_key(caller, "GetFederationToken")?;
         let mut policies = self.session_policies(caller.account, request)?;
         if policies.is_empty() {
             policies.push(NOTHING.to_owned());
@@ -394,7 +394,7 @@ pub(crate) fn add_role_keys(context: &mut Context, account: AccountId, role: &Ro
     }
 }
 
-fn refuse_sessions(caller: &Principal, action: &str) -> Result<(), IdentityError> {
+fn reject_temporary_key(caller: &Principal, action: &str) -> Result<(), IdentityError> {
     if caller.issued_ms.is_some() {
         let message = format!("Cannot call {action} with session credentials");
         return Err(IdentityError::new(Kind::AccessDenied, message));

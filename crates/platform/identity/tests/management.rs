@@ -88,7 +88,7 @@ impl Map {
 
 fn kind_of<T>(result: Result<T, IdentityError>) -> Option<Kind> {
     match result {
-        Err(IdentityError::Refused { kind, .. }) => Some(kind),
+        Err(IdentityError::Rejected { kind, .. }) => Some(kind),
         _ => None,
     }
 }

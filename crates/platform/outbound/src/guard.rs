@@ -47,7 +47,7 @@ impl FromStr for Allowed {
     type Err = NotAllowed;
 
     fn from_str(text: &str) -> Result<Self, NotAllowed> {
-        let refuse = || NotAllowed(text.to_owned());
+        let reject = || NotAllowed(text.to_owned());
         if let Ok(address) = text.parse::<IpAddr>() {
             return Ok(Self::Network(address.into()));
         }
@@ -60,7 +60,7 @@ impl FromStr for Allowed {
                 .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_'));
         is_name
             .then(|| Self::Host(text.to_ascii_lowercase()))
-            .ok_or_else(refuse)
+            .ok_or_else(reject)
     }
 }
 
@@ -97,7 +97,7 @@ pub enum NoAddress {
     #[error(
         "delivery blocked: {host} resolves to {address}, {why}; an operator can allow it in delivery.allow, unless it is a port of the cluster itself"
     )]
-    Refused {
+    Blocked {
         /// The name.
         host: String,
         /// One of its addresses.
@@ -158,18 +158,18 @@ impl Guard {
         origin: Origin,
     ) -> Result<Vec<SocketAddr>, NoAddress> {
         let mut admitted = Vec::new();
-        let mut refused = None;
+        let mut rejected = None;
         for address in found {
             match self.judge(host, address, origin) {
                 Ok(()) if admitted.len() < ADDRESSES_MAX => admitted.push(address),
                 Ok(()) => {}
-                Err(why) => refused = Some((address.ip(), why)),
+                Err(why) => rejected = Some((address.ip(), why)),
             }
         }
-        match (admitted.is_empty(), refused) {
+        match (admitted.is_empty(), rejected) {
             (false, _) => Ok(admitted),
             (true, None) => Err(NoAddress::Empty(host.to_owned())),
-            (true, Some((address, why))) => Err(NoAddress::Refused {
+            (true, Some((address, why))) => Err(NoAddress::Blocked {
                 host: host.to_owned(),
                 address,
                 why,
@@ -436,15 +436,15 @@ mod tests {
     #[tokio::test]
     async fn resolve_filters_blocked_addresses() {
         let guard = Guard::default();
-        let refused = guard.resolve("localhost", 80, Origin::User).await;
+        let rejected = guard.resolve("localhost", 80, Origin::User).await;
         assert!(
-            matches!(refused, Err(NoAddress::Refused { .. })),
-            "{refused:?}"
+            matches!(rejected, Err(NoAddress::Blocked { .. })),
+            "{rejected:?}"
         );
         let by_operator = guard.resolve("localhost", 80, Origin::Operator).await;
         assert!(by_operator.unwrap().iter().all(|at| at.ip().is_loopback()));
         let literal = guard.resolve("[::1]", 80, Origin::User).await;
-        assert!(matches!(literal, Err(NoAddress::Refused { .. })));
+        assert!(matches!(literal, Err(NoAddress::Blocked { .. })));
         let mixed = vec![
             "10.0.0.1:80".parse().unwrap(),
             "1.1.1.1:80".parse().unwrap(),

@@ -68,8 +68,8 @@ mod tests {
         let handover = Handover::default();
         handover.during(async { begun() }).await;
         assert_eq!(handover.judge(failed()).verdict, Verdict::Unsure);
-        let refused = Report::never(Some(400), "");
-        assert_eq!(handover.judge(refused.clone()), refused);
+        let rejected = Report::never(Some(400), "");
+        assert_eq!(handover.judge(rejected.clone()), rejected);
         let beside = async {
             settled();
             Handover::default().during(async { begun() }).await;

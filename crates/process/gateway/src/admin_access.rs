@@ -180,16 +180,16 @@ pub(crate) fn name_of(path: &str) -> Option<&str> {
 pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Option<HttpResponse> {
     if let Some(page) = gateway.page(head.uri.path()) {
         return Some(match may_not_read(gateway, source, head).await {
-            Some(refusal) => refusal,
+            Some(rejection) => rejection,
             None => page,
         });
     }
     let (name, question) = view_of(&head.uri)?;
     Some(
         match who_may_not(gateway.options.admin_callers, source.0, &head.headers) {
-            Some(refusal) => response::closing(refusal),
+            Some(rejection) => response::closing(rejection),
             None => match operator(gateway, source, head, &Bytes::new(), name).await {
-                Err(refusal) => refusal,
+                Err(rejection) => rejection,
                 Ok(_) => answered(gateway.operate(name, None, question).await),
             },
         },
@@ -239,7 +239,7 @@ fn view_of(uri: &Uri) -> Option<(&'static str, Bytes)> {
 }
 
 /// Returns an error response if the request's source or content type does not permit admin operations.
-pub(crate) fn refusal(
+pub(crate) fn check_access(
     callers: AdminCallers,
     peer: SocketAddr,
     headers: &HeaderMap,
@@ -292,7 +292,7 @@ mod tests {
             .iter()
             .map(|(name, value)| (name.clone(), HeaderValue::from_static(value)))
             .collect();
-        refusal(callers, peer.parse().unwrap(), &headers).map_or(200, |a| a.status().as_u16())
+        check_access(callers, peer.parse().unwrap(), &headers).map_or(200, |a| a.status().as_u16())
     }
 
     #[test]

@@ -422,6 +422,6 @@ fn outcome_of(error: &AwsError) -> Outcome {
             Outcome::Throttled
         }
         Fault::Sender if error.is_account_quota => Outcome::Throttled,
-        Fault::Sender => Outcome::Refused,
+        Fault::Sender => Outcome::Rejected,
     }
 }

@@ -36,7 +36,7 @@ use record::{Call, End, OPERATED, shortened};
 /// Bytes that are buffered while the file cannot be written. Beyond this limit, denials are no longer recorded.
 const UNWRITTEN_BYTES_MAX: usize = 1024 * 1024;
 /// The maximum number of denials recorded per second, so that unauthenticated clients cannot fill the disk.
-const REFUSALS_PER_SEC_MAX: u32 = 100;
+const DENIALS_PER_SEC_MAX: u32 = 100;
 /// The maximum number of events queued for the audit stream.
 const EVENTS_MAX: usize = 4_096;
 /// The console's calls are audited unless their action has one of these prefixes.
@@ -74,7 +74,7 @@ struct Waiting {
     /// The last attempt to write failed.
     is_failing: bool,
     second: Instant,
-    refusals: u32,
+    denials: u32,
     omitted: u64,
 }
 
@@ -156,7 +156,7 @@ impl Audit {
                 lines: String::new(),
                 is_failing: false,
                 second: Instant::now(),
-                refusals: 0,
+                denials: 0,
                 omitted: 0,
             }),
             turn: tokio::sync::Mutex::new(()),
@@ -278,18 +278,18 @@ impl Audit {
 
     /// Buffers a call's record, if it is a change or was denied. Returns whether there is something to write.
     fn note(&self, call: Call, end: &End<'_>) -> bool {
-        let is_refused = end.is_refused();
-        if !call.is_change && !is_refused {
+        let is_denied = end.is_denied();
+        if !call.is_change && !is_denied {
             return false;
         }
         let mut omitted = 0;
-        if is_refused {
+        if is_denied {
             let mut waiting = self.lock();
             if waiting.second.elapsed() >= Duration::from_secs(1) {
-                (waiting.second, waiting.refusals) = (Instant::now(), 0);
+                (waiting.second, waiting.denials) = (Instant::now(), 0);
             }
-            waiting.refusals += 1;
-            if waiting.refusals > REFUSALS_PER_SEC_MAX {
+            waiting.denials += 1;
+            if waiting.denials > DENIALS_PER_SEC_MAX {
                 waiting.omitted += 1;
                 self.count_dropped("audit.refusals");
                 return false;

@@ -107,7 +107,7 @@ impl Browsers {
 
     /// The reason to reject a request that may come from an untrusted page. `None` if it is allowed, as for non-browser
     /// clients.
-    pub(crate) fn refusal(&self, head: &Parts, is_tls: bool) -> Option<String> {
+    pub(crate) fn rejection_reason(&self, head: &Parts, is_tls: bool) -> Option<String> {
         let headers = &head.headers;
         if !is_browser(head) || self.named(headers).is_some() {
             return None;
@@ -278,7 +278,9 @@ mod tests {
             request = request.header(*name, *value);
         }
         let (head, ()) = request.body(()).unwrap().into_parts();
-        browsers.refusal(&head, scheme == "https").is_none()
+        browsers
+            .rejection_reason(&head, scheme == "https")
+            .is_none()
     }
 
     const CROSS: (&str, &str) = ("sec-fetch-site", "cross-site");

@@ -100,8 +100,8 @@ async fn dispatch(
         && let Some(name) = admin_access::name_of(head.uri.path())
     {
         let callers = admin_access::callers_of(&gateway.options, name, &head.headers);
-        return match admin_access::refusal(callers, peer, &head.headers) {
-            Some(refusal) => response::closing(refusal),
+        return match admin_access::check_access(callers, peer, &head.headers) {
+            Some(rejection) => response::closing(rejection),
             None => {
                 Box::pin(operate(
                     gateway,
@@ -140,9 +140,9 @@ async fn operate(
     room: Room<'_>,
 ) -> HttpResponse {
     let Ok(body) = body::collect(body, room, BODY_BYTES_MAX).await else {
-        let refusal =
+        let rejection =
             response::json_error(StatusCode::BAD_REQUEST, "failed to read the request body");
-        return response::closing(refusal);
+        return response::closing(rejection);
     };
     if let Some(response) = affinity::reject_misdirected(gateway, &head.headers) {
         return response;
@@ -165,7 +165,7 @@ async fn operate(
             .await;
     }
     match operator {
-        Err(refusal) => refusal,
+        Err(rejection) => rejection,
         Ok(admin_access::Authorized { caller, body }) => {
             let response = gateway.operate(name, caller.as_ref(), body.clone()).await;
             // The service denied an operation that the gateway had authorized.

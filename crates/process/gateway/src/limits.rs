@@ -28,7 +28,7 @@ pub const HEALTH_CONNECTIONS_MAX: usize = 64;
 pub const HEALTH_CONNECTION_MAX: Duration = Duration::from_secs(5);
 
 /// The minimum interval between log messages about rejected connections.
-pub const REFUSALS_LOG_PERIOD: Duration = Duration::from_secs(60);
+pub const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The TLS handshake timeout: two round trips on a slow link, and a lost packet.
 pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);

@@ -27,7 +27,7 @@ use crate::dispatch;
 use crate::front::Gateway;
 use crate::limits::{
     ACCEPT_BACKLOG, ACCEPT_PAUSE, H2_HEAD_BYTES_MAX, H2_STREAMS_MAX, HANDSHAKE_MAX, HANDSHAKES_MAX,
-    HEAD_BYTES_MAX, HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX, REFUSALS_LOG_PERIOD,
+    HEAD_BYTES_MAX, HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX, REJECTION_LOG_INTERVAL,
     SWEEP_PERIOD, connections_max,
 };
 use crate::slots::{Slot, SlotPool};
@@ -170,7 +170,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>, tls: Option<Arc<Tls>>) {
         match listener.accept().await {
             Ok((stream, _)) if check_socket(&stream).is_err() => {
                 drop(stream);
-                port.gateway.metrics().connection_refused();
+                port.gateway.metrics().connection_rejected();
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
             Ok((stream, peer)) => port.admit(stream, peer, tls.as_ref()),
@@ -197,16 +197,16 @@ async fn sweep(port: Arc<Port>) {
         ticks.tick().await;
         let cut_off = port.connections.sweep();
         (0..cut_off).for_each(|_| metrics.connection_overdue());
-        let refused = metrics.connections_refused();
-        if refused > told && told_at.is_none_or(|at| at.elapsed() >= REFUSALS_LOG_PERIOD) {
+        let rejected = metrics.connections_rejected();
+        if rejected > told && told_at.is_none_or(|at| at.elapsed() >= REJECTION_LOG_INTERVAL) {
             warn!(
-                refused = refused - told,
+                refused = rejected - told,
                 open = port.connections.len(),
                 limit = connections_max(),
                 open_files_limit = Budget::current().limit,
                 "connections were refused: the total or per-address connection limit was reached, which depends on the limit on open files"
             );
-            (told, told_at) = (refused, Some(Instant::now()));
+            (told, told_at) = (rejected, Some(Instant::now()));
         }
     }
 }
@@ -232,7 +232,7 @@ impl Port {
         });
         let is_turned_away = matches!(handshake, Some(None));
         if !has_room || is_turned_away {
-            self.gateway.metrics().connection_refused();
+            self.gateway.metrics().connection_rejected();
         }
         if is_turned_away {
             return;

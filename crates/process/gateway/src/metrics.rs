@@ -22,7 +22,7 @@ pub enum Outcome {
     /// The request succeeded.
     Ok,
     /// The request was rejected with a client error.
-    Refused,
+    Rejected,
     /// A limit was reached, and the caller should slow down.
     Throttled,
     /// The request failed with a server error.
@@ -31,13 +31,13 @@ pub enum Outcome {
 
 impl Outcome {
     /// Every outcome.
-    pub const ALL: [Self; 4] = [Self::Ok, Self::Refused, Self::Throttled, Self::Failed];
+    pub const ALL: [Self; 4] = [Self::Ok, Self::Rejected, Self::Throttled, Self::Failed];
 
     /// The value of the `result` label.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
-            Self::Refused => "refused",
+            Self::Rejected => "refused",
             Self::Throttled => "throttled",
             Self::Failed => "failed",
         }
@@ -70,7 +70,7 @@ pub struct RequestMetrics {
     services: Vec<(&'static Api, Vec<PerAction>)>,
     unknown: PerAction,
     connections: AtomicU64,
-    connections_refused: AtomicU64,
+    connections_rejected: AtomicU64,
     connections_overdue: AtomicU64,
     handshakes_failed: AtomicU64,
     unproved: AtomicU64,
@@ -116,8 +116,8 @@ impl RequestMetrics {
     }
 
     /// Counts a connection that exceeded the limits.
-    pub(crate) fn connection_refused(&self) {
-        self.connections_refused.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn connection_rejected(&self) {
+        self.connections_rejected.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a connection that timed out.
@@ -151,8 +151,8 @@ impl RequestMetrics {
     }
 
     /// The number of connections rejected by the connection limits since the start.
-    pub fn connections_refused(&self) -> u64 {
-        self.connections_refused.load(Ordering::Relaxed)
+    pub fn connections_rejected(&self) -> u64 {
+        self.connections_rejected.load(Ordering::Relaxed)
     }
 
     /// The number of slow or idle connections that have timed out since the start.
@@ -203,7 +203,7 @@ mod tests {
             Duration::from_micros(101),
         );
         metrics.count(&SECOND, Some(0), Outcome::Ok, Duration::ZERO);
-        metrics.count(&FIRST, None, Outcome::Refused, Duration::from_secs(60));
+        metrics.count(&FIRST, None, Outcome::Rejected, Duration::from_secs(60));
         let actions = metrics.actions();
         let names: Vec<_> = actions.iter().map(|counters| counters.action).collect();
         assert_eq!(names, ["Send", "Sign", "unknown"]);

@@ -50,8 +50,8 @@ impl Gateway {
                 is_open,
             ));
         }
-        if let Some(why) = self.browsers.refusal(head, terms.is_tls) {
-            return Some(response::closing(refused(self, head, why)));
+        if let Some(why) = self.browsers.rejection_reason(head, terms.is_tls) {
+            return Some(response::closing(rejection_response(self, head, why)));
         }
         // If authentication is enforced, these pages are served later, after an access check.
         let is_open = self.is_open_to_readers();
@@ -102,7 +102,7 @@ const TOO_MANY: &str =
     "too many connections, in total or from this address; only /health is available\n";
 
 /// An error response in the caller's protocol.
-fn refused(gateway: &Gateway, head: &Parts, why: String) -> HttpResponse {
+fn rejection_response(gateway: &Gateway, head: &Parts, why: String) -> HttpResponse {
     if admin_access::name_of(head.uri.path()).is_some() {
         return response::json_error(StatusCode::FORBIDDEN, &why);
     }

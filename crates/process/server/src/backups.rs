@@ -37,7 +37,7 @@ pub(crate) async fn operate(
 
 fn parse<T: DeserializeOwned>(name: &str, body: &[u8]) -> Result<T, OperationError> {
     serde_json::from_slice(body).map_err(|error| {
-        OperationError::Refused(format!("invalid request body for {name}: {error}"))
+        OperationError::Rejected(format!("invalid request body for {name}: {error}"))
     })
 }
 
@@ -71,7 +71,7 @@ async fn with_keys<T: Send + 'static>(
 ) -> Result<T, OperationError> {
     let keys = keys.clone();
     let failed = |error: String| {
-        OperationError::Refused(format!(
+        OperationError::Rejected(format!(
             "failed to get the backup's encryption key: {error}"
         ))
     };

@@ -3,8 +3,8 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use levada_console::{Answering, ApiRequest, Documents, Refusal, Request, Scope, Sending, Who};
-use levada_gateway::{ConsoleAnswer, Desk, Refused, Visit, Visitor};
+use levada_console::{Answering, ApiRequest, Documents, PageError, Request, Scope, Sending, Who};
+use levada_gateway::{ConsoleAnswer, ConsoleError, Desk, Visit, Visitor};
 use serde_json::Value;
 
 /// The console of this node.
@@ -58,7 +58,7 @@ struct Asked<'d>(Desk<'d>);
 
 impl Documents for Asked<'_> {
     fn ask<'a>(&'a self, view: &'a str, question: Value) -> Answering<'a> {
-        Box::pin(async move { self.0.ask(view, &question).await.map_err(refusal) })
+        Box::pin(async move { self.0.ask(view, &question).await.map_err(to_console_error) })
     }
 
     fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> Sending<'a> {
@@ -66,7 +66,7 @@ impl Documents for Asked<'_> {
             self.0
                 .send(scope.account, scope.region.clone(), request)
                 .await
-                .map_err(refusal)
+                .map_err(to_console_error)
         })
     }
 
@@ -76,14 +76,14 @@ impl Documents for Asked<'_> {
             self.0
                 .call(target, location, &request)
                 .await
-                .map_err(refusal)
+                .map_err(to_console_error)
         })
     }
 }
 
-fn refusal(refused: Refused) -> Refusal {
-    Refusal {
-        status: refused.status,
-        why: refused.why,
+fn to_console_error(error: ConsoleError) -> PageError {
+    PageError {
+        status: error.status,
+        why: error.why,
     }
 }

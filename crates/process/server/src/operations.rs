@@ -168,7 +168,7 @@ async fn run(
                 let address = address.ok_or_else(|| missing("an address"))?;
                 // The cluster would wait for a node with an invalid address.
                 let address = config::member_address(address).map_err(|expected| {
-                    OperationError::Refused(format!("{address:?} is not {expected}"))
+                    OperationError::Rejected(format!("{address:?} is not {expected}"))
                 })?;
                 operator.add(&address).await?;
                 let members = status.members.iter().map(|m| m.peer_address.clone());
@@ -332,7 +332,7 @@ fn partition(id: PartitionId, partition: &PartitionReport) -> report::PartitionR
 
 fn status_of(error: &OperationError) -> u16 {
     match error {
-        OperationError::Refused(_) | OperationError::Raced => 409,
+        OperationError::Rejected(_) | OperationError::Raced => 409,
         OperationError::Unknown(_) => 404,
         OperationError::Unavailable(_) => 503,
     }

@@ -172,12 +172,12 @@ fn write_requests(page: &mut Page, requests: &RequestMetrics) {
         "Open client connections",
         requests.connections(),
     );
-    let refused = requests.connections_refused();
+    let rejected = requests.connections_rejected();
     page.single(
         "levada_http_connections_refused_total",
         "counter",
         "Client connections rejected because the connection limit was reached",
-        refused,
+        rejected,
     );
     let overdue = requests.connections_overdue();
     page.single(

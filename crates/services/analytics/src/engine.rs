@@ -186,7 +186,7 @@ impl Engine {
         started.map(drop).map_err(|error| match error {
             // A job manager that took over after the upload does not have the file.
             FlinkError::Unknown(problem) => SubmitError::Retryable(problem.message),
-            FlinkError::Refused(problem)
+            FlinkError::Rejected(problem)
                 if problem.message.contains("application.jar does not exist") =>
             {
                 SubmitError::Retryable(problem.message)
@@ -234,7 +234,7 @@ fn located(
     locate: impl Fn(levada_flink::Problem) -> levada_flink::Problem,
 ) -> SubmitError {
     match error {
-        FlinkError::Refused(mut problem) => {
+        FlinkError::Rejected(mut problem) => {
             // Parse errors quote the script, and DescribeApplicationOperation needs no permission on its bucket.
             let is_in_bucket = row
                 .code
@@ -244,7 +244,7 @@ fn located(
                 problem.message =
                     "Flink rejected the SQL; its SQL gateway's log has the reason".to_owned();
             }
-            FlinkError::Refused(locate(problem)).into()
+            FlinkError::Rejected(locate(problem)).into()
         }
         error => error.into(),
     }

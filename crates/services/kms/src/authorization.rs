@@ -5,7 +5,7 @@
 
 use levada_host::auth::access::{self, AccessRequest};
 use levada_identity::Transaction;
-use levada_policy::iam::{self, Outcome, Refusal};
+use levada_policy::iam::{self, Denial, Outcome};
 use levada_wire::AwsError;
 
 use crate::call::{Call, Result, resource_name, stop_if_dry_run};
@@ -100,7 +100,7 @@ impl Call<'_> {
     }
 
     /// Evaluates `policy` as the key's policy, together with the caller's policies.
-    pub(crate) fn evaluate(&self, key: &Key, policy: &str) -> Result<(), Refusal> {
+    pub(crate) fn evaluate(&self, key: &Key, policy: &str) -> Result<(), Denial> {
         let is_multi_region = key.primary.is_some().to_string();
         let mut keys = self.condition_keys();
         keys.extend([
@@ -127,11 +127,11 @@ impl Call<'_> {
         if caller.is_reported() || caller.principal().is_none_or(|caller| caller.is_root()) {
             return Ok(());
         }
-        let policy = access.policies.parsed(policy).ok_or(Refusal::NOT_OPENED)?;
+        let policy = access.policies.parsed(policy).ok_or(Denial::NOT_OPENED)?;
         let evaluate = |request: &iam::Request<'_>| policy.evaluate(request).outcome;
         match access.with_request(caller, request, evaluate) {
             Outcome::Allow => Ok(()),
-            _ => Err(Refusal::NOT_OPENED),
+            _ => Err(Denial::NOT_OPENED),
         }
     }
 
@@ -165,7 +165,7 @@ impl Call<'_> {
         result.map_err(as_kms_error)
     }
 
-    pub(crate) fn access_denied(&self, key: &Key, reason: Refusal) -> AwsError {
+    pub(crate) fn access_denied(&self, key: &Key, reason: Denial) -> AwsError {
         let (action, resource) = (format!("kms:{}", self.operation), self.key_arn(key));
         ErrorKind::AccessDenied.error(access::denial(self.caller, &action, &resource, reason))
     }

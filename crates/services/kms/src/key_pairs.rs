@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use levada_keys::{Pair, Refused};
+use levada_keys::{KeyError, Pair};
 use levada_wire::AwsError;
 use tokio::sync::Semaphore;
 
@@ -41,7 +41,7 @@ pub(crate) async fn generate(spec: &str) -> Result<Generated, AwsError> {
 /// Runs an operation with a key's pair. Returns `None` if the operation fails or the key is symmetric.
 pub(crate) async fn with_pair<T: Send + 'static>(
     key: &Key,
-    operation: impl FnOnce(Pair<'_>) -> Result<T, Refused> + Send + 'static,
+    operation: impl FnOnce(Pair<'_>) -> Result<T, KeyError> + Send + 'static,
 ) -> Result<Option<T>, AwsError> {
     let Primitive::Pair(kind) = key.spec().primitive() else {
         return Ok(None);

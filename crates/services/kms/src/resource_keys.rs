@@ -2,13 +2,17 @@
 //!
 //! This runs for every message request, so it reads the local catalog without contacting the leader.
 
-use levada_host::encryption::{KeyProblem, KeyRefusal, KeyUse};
+use levada_host::encryption::{KeyAccessError, KeyProblem, KeyUse};
 use levada_host::{Caller, Host};
 
 use crate::call::{Call, resource_name};
 use crate::shapes::{Action, EncryptionAlgorithmSpec, ErrorKind, KeySpec, KeyState};
 
-pub(crate) fn check(host: &Host, caller: &Caller, key_use: &KeyUse<'_>) -> Result<(), KeyRefusal> {
+pub(crate) fn check(
+    host: &Host,
+    caller: &Caller,
+    key_use: &KeyUse<'_>,
+) -> Result<(), KeyAccessError> {
     if resource_name(key_use.key).starts_with("alias/aws/") {
         return Ok(());
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_host::auth::resource::Arn;
-use levada_host::encryption::{KeyRefusal, KeyUse};
+use levada_host::encryption::{KeyAccessError, KeyUse};
 use levada_host::ports::{self, Ports};
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
@@ -96,7 +96,12 @@ impl Service for Kms {
 }
 
 impl ports::Keys for Kms {
-    fn check(&self, host: &Host, caller: &Caller, key_use: &KeyUse<'_>) -> Result<(), KeyRefusal> {
+    fn check(
+        &self,
+        host: &Host,
+        caller: &Caller,
+        key_use: &KeyUse<'_>,
+    ) -> Result<(), KeyAccessError> {
         resource_keys::check(host, caller, key_use)
     }
 }

@@ -160,7 +160,7 @@ async fn update(
             Ok((row, ()))
         });
     changed.await.map_err(|error| match error {
-        DocumentError::Refused(error) => error,
+        DocumentError::Rejected(error) => error,
         DocumentError::Route(error) => error.into(),
         DocumentError::Full => RouteError::Overloaded.into(),
     })

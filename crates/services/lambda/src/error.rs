@@ -69,7 +69,7 @@ pub(crate) fn check_revision(
 
 pub(crate) fn write_failure(error: DocumentError<Failure>) -> Failure {
     match error {
-        DocumentError::Refused(failure) => failure,
+        DocumentError::Rejected(failure) => failure,
         DocumentError::Route(error) => error.into(),
         DocumentError::Full => ErrorKind::CodeStorageExceeded
             .error("The cluster's metadata catalog is full. Delete unused functions or versions.")

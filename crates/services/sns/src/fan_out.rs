@@ -33,7 +33,7 @@ pub(crate) struct FanOuts<'a> {
     /// Maximum number of subscriptions per page.
     pub(crate) page_max: usize,
     /// Counts the copies that queue policies denied.
-    pub(crate) refused: &'a AtomicU64,
+    pub(crate) denied: &'a AtomicU64,
     /// The delivery queues that wait for a worker.
     pub(crate) waiting: &'a AtomicUsize,
     /// Set to the number of unfinished fan-outs.
@@ -94,7 +94,7 @@ impl FanOuts<'_> {
                 .subscriptions
                 .iter()
                 .any(|one| one.row.queue != 0);
-            match send_page(self.host, self.refused, pending, &page, &record).await? {
+            match send_page(self.host, self.denied, pending, &page, &record).await? {
                 Ok(true)
                     if has_pushes && self.waiting.load(Ordering::Relaxed) > WAITING_QUEUES_MAX =>
                 {

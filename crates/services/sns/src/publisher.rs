@@ -99,7 +99,7 @@ pub(crate) struct Publisher<'a> {
     /// The publisher. `None` while a stored message is fanned out.
     pub(crate) caller: Option<&'a Caller>,
     /// Counts the copies that queue policies denied.
-    pub(crate) refused: &'a AtomicU64,
+    pub(crate) denied: &'a AtomicU64,
 }
 
 impl Publisher<'_> {
@@ -258,7 +258,7 @@ impl Publisher<'_> {
         let mut forms = Forms::new(&message.texts, archives);
         let attributes = message.outgoing.attributes.len();
         let found = recipients::of(self.host, audience, attributes, &mut forms).await?;
-        self.refused.fetch_add(found.refused, Ordering::Relaxed);
+        self.denied.fetch_add(found.denied, Ordering::Relaxed);
         tally.delivered += found.delivered;
         tally.redriven += found.redriven;
         tally.failed += found.failed;

@@ -111,7 +111,7 @@ pub(crate) async fn of(
     forms: &mut Forms<'_>,
 ) -> Result<Found, RouteError> {
     let mut found = find(host, audience, attributes, forms).await;
-    if found.missing + found.refused > 0 {
+    if found.missing + found.denied > 0 {
         // The local catalog must be current before a queue counts as missing or denied.
         host.broker().catch_up_catalog().await?;
         found = find(host, audience, attributes, forms).await;
@@ -157,7 +157,7 @@ pub(crate) struct Found {
     /// Number of subscriptions whose queues do not exist.
     missing: u64,
     /// Number of subscriptions whose queue policies deny the topic.
-    pub(crate) refused: u64,
+    pub(crate) denied: u64,
     /// Number of subscriptions whose queues get the message immediately.
     pub(crate) delivered: usize,
     /// Number of subscriptions whose queues do not get the message.
@@ -192,7 +192,7 @@ async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut F
                     .may_send(&host.access, topic, queue, now_ms)
         };
         let is_closed = queue.as_ref().is_some_and(|queue| !is_open(queue));
-        found.refused += u64::from(is_closed);
+        found.denied += u64::from(is_closed);
         let fits = is_pushed || recipient.fits(attributes);
         if !is_pushed && (is_closed || !fits || queue.is_none()) {
             found.errors.insert(index, fits);

@@ -24,7 +24,7 @@ pub(crate) fn too_many_readers() -> Failure {
 
 pub(crate) fn catalog_error(error: DocumentError<Failure>) -> Failure {
     match error {
-        DocumentError::Refused(failure) => failure,
+        DocumentError::Rejected(failure) => failure,
         DocumentError::Route(error) => error.into(),
         DocumentError::Full => ErrorKind::AccountStreamLimitExceeded
             .error("The cluster's metadata catalog is full. Delete unused video streams.")

@@ -19,7 +19,7 @@ pub(crate) enum Word {
     /// A majority has the fragment on disk.
     Persisted(u64),
     /// The fragment was rejected, or its received data was lost.
-    Refused {
+    Rejected {
         timecode_ms: Option<u64>,
         why: String,
     },
@@ -104,7 +104,7 @@ fn word(line: &[u8]) -> Word {
     match (said["EventType"].as_str(), timecode_ms) {
         (Some("RECEIVED"), Some(timecode_ms)) => Word::Received(timecode_ms),
         (Some("PERSISTED"), Some(timecode_ms)) => Word::Persisted(timecode_ms),
-        (Some("ERROR"), _) => Word::Refused {
+        (Some("ERROR"), _) => Word::Rejected {
             timecode_ms,
             why: format!(
                 "{} {}",
@@ -137,7 +137,7 @@ mod tests {
             ),
             (
                 r#"{"EventType":"ERROR","FragmentTimecode":7,"FragmentNumber":"1","ErrorId":4002,"ErrorCode":"MAX_FRAGMENT_DURATION_REACHED"}"#,
-                Word::Refused {
+                Word::Rejected {
                     timecode_ms: Some(7),
                     why: "4002 MAX_FRAGMENT_DURATION_REACHED".to_owned(),
                 },

@@ -258,7 +258,7 @@ impl Sending<'_> {
         let timecode_ms = match word {
             Word::Persisted(timecode_ms) => timecode_ms,
             Word::Received(timecode_ms) if !self.is_kept => timecode_ms,
-            Word::Refused { timecode_ms, why } => {
+            Word::Rejected { timecode_ms, why } => {
                 (self.say)(&format!(
                     "video stream {} rejected a fragment: {why}",
                     self.config.stream

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::request::in_path;
 use crate::view::{View, parse};
 
@@ -43,7 +43,7 @@ impl JsonApi {
         view: &View<'_>,
         action: &str,
         input: Value,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, PageError> {
         let request = Request::post("/")
             .header(CONTENT_TYPE, "application/x-amz-json-1.1")
             .header("x-amz-target", format!("{}.{action}", self.0));
@@ -56,7 +56,7 @@ impl JsonApi {
         view: &View<'_>,
         action: &str,
         input: Value,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PageError> {
         self.call::<IgnoredAny>(view, action, input)
             .await
             .map(|_| ())
@@ -114,7 +114,7 @@ impl QueryApi {
         view: &View<'_>,
         action: &str,
         params: Params,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, PageError> {
         let request = Request::post("/")
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json");
@@ -133,7 +133,7 @@ impl QueryApi {
         view: &View<'_>,
         action: &str,
         params: Params,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PageError> {
         self.call::<IgnoredAny>(view, action, params)
             .await
             .map(|_| ())
@@ -168,7 +168,7 @@ pub(crate) async fn rest(
     method: Method,
     path: &str,
     input: Value,
-) -> Result<Value, Refusal> {
+) -> Result<Value, PageError> {
     let request = Request::builder()
         .method(method)
         .uri(path)
@@ -178,12 +178,12 @@ pub(crate) async fn rest(
     decode_json(response.body())
 }
 
-/// Sends a request, and converts an error response to a [`Refusal`].
+/// Sends a request, and converts an error response to a [`PageError`].
 pub(crate) async fn send(
     view: &View<'_>,
     request: Builder,
     body: Bytes,
-) -> Result<Response<Bytes>, Refusal> {
+) -> Result<Response<Bytes>, PageError> {
     let timeout = if view.request.form.is_some() {
         WRITE_TIMEOUT
     } else {
@@ -198,13 +198,13 @@ pub(crate) async fn send_within(
     request: Builder,
     body: Bytes,
     timeout: Duration,
-) -> Result<Response<Bytes>, Refusal> {
-    let request = request.body(body).map_err(|error| Refusal {
+) -> Result<Response<Bytes>, PageError> {
+    let request = request.body(body).map_err(|error| PageError {
         status: 400,
         why: format!("invalid request: {error}"),
     })?;
     let response = tokio::time::timeout(timeout, view.documents.send(&view.scope, request)).await;
-    let response = response.map_err(|_| Refusal {
+    let response = response.map_err(|_| PageError {
         status: 504,
         why: format!("the request timed out after {} s", timeout.as_secs()),
     })??;
@@ -223,26 +223,26 @@ pub(crate) fn encode_json(mut input: Value) -> Bytes {
     input.to_string().into()
 }
 
-pub(crate) fn decode_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+pub(crate) fn decode_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, PageError> {
     let body: &[u8] = if body.is_empty() { b"{}" } else { body };
     parse(serde_json::from_slice(body).map_err(|error| undecodable(&error))?)
 }
 
-pub(crate) fn decode_xml<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+pub(crate) fn decode_xml<T: DeserializeOwned>(body: &[u8]) -> Result<T, PageError> {
     quick_xml::de::from_str(&String::from_utf8_lossy(body)).map_err(|error| undecodable(&error))
 }
 
-fn undecodable(error: &dyn std::error::Error) -> Refusal {
-    Refusal {
+fn undecodable(error: &dyn std::error::Error) -> PageError {
+    PageError {
         status: 502,
         why: format!("failed to decode the node's response: {error}"),
     }
 }
 
 /// Converts a not-found error to `None`.
-pub(crate) fn if_exists<T>(result: Result<T, Refusal>) -> Result<Option<T>, Refusal> {
+pub(crate) fn if_exists<T>(result: Result<T, PageError>) -> Result<Option<T>, PageError> {
     match result {
-        Err(refusal) if refusal.status == 404 => Ok(None),
+        Err(error) if error.status == 404 => Ok(None),
         result => result.map(Some),
     }
 }
@@ -260,7 +260,7 @@ struct ErrorBody {
 }
 
 /// Many services report missing resources and denied access with status 400, so the error code takes precedence.
-fn decode_error(status: u16, body: &[u8]) -> Refusal {
+fn decode_error(status: u16, body: &[u8]) -> PageError {
     let mut outer: ErrorBody = decode_json(body)
         .or_else(|_| decode_xml(body))
         .unwrap_or_default();
@@ -277,7 +277,7 @@ fn decode_error(status: u16, body: &[u8]) -> Refusal {
         _ if status < 400 => 400,
         _ => status,
     };
-    Refusal { status, why }
+    PageError { status, why }
 }
 
 #[cfg(test)]

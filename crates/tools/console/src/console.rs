@@ -8,7 +8,7 @@ use levada_types::boxed;
 use maud::html;
 use tokio::sync::Semaphore;
 
-use crate::documents::{Documents, Refusal};
+use crate::documents::{Documents, PageError};
 use crate::kept::Kept;
 use crate::layout::{self, Bar, Page};
 use crate::pages::{self, find};
@@ -64,11 +64,11 @@ impl Console {
             return layout::sign_in(&view);
         }
         if request.form.is_some() && !self.may_change {
-            let refusal = Refusal {
+            let error = PageError {
                 status: 403,
                 why: "The console is read-only. To allow changes, set console.changes = true (LEVADA_CONSOLE_CHANGES)".to_owned(),
             };
-            return self.refused(&view, &refusal);
+            return self.error_page(&view, &error);
         }
         let turns = if request.form.is_some() {
             &self.submissions
@@ -76,11 +76,11 @@ impl Console {
             &self.turns
         };
         let Ok(Ok(_turn)) = tokio::time::timeout(TURN_MAX, turns.acquire()).await else {
-            let refusal = Refusal {
+            let error = PageError {
                 status: 503,
                 why: "This node is serving too many console requests. Try again, or use the console of another node".to_owned(),
             };
-            return self.refused(&view, &refusal);
+            return self.error_page(&view, &error);
         };
         let result = self.page(&view, &path).await;
         if request.form.is_some() && matches!(path[..], ["queues" | "dead-letters", ..]) {
@@ -96,11 +96,11 @@ impl Console {
                 location: Some(location),
                 is_constant: false,
             },
-            Err(refusal) => self.refused(&view, &refusal),
+            Err(error) => self.error_page(&view, &error),
         }
     }
 
-    async fn page(&self, view: &View<'_>, path: &[&str]) -> Result<Made, Refusal> {
+    async fn page(&self, view: &View<'_>, path: &[&str]) -> Result<Made, PageError> {
         view.check_scope()?;
         if let Some(response) = forms::handle(view, path).await {
             return Ok(match response? {
@@ -171,8 +171,8 @@ impl Console {
         &self,
         view: &View<'_>,
         path: &[&str],
-        error: Refusal,
-    ) -> Result<Made, Refusal> {
+        error: PageError,
+    ) -> Result<Made, PageError> {
         let page = match *path {
             ["queues", name, "messages", at] => {
                 pages::message::page(view, name, at, Some(&error)).await?
@@ -194,13 +194,13 @@ impl Console {
         (bar.at_ms + BAR_MS_MAX > view.now_ms).then_some(*bar)
     }
 
-    fn refused(&self, view: &View<'_>, refusal: &Refusal) -> Answer {
-        let heading = match refusal.status {
+    fn error_page(&self, view: &View<'_>, error: &PageError) -> Answer {
+        let heading = match error.status {
             404 => "Not found",
             403 => "Access denied",
             _ => "Request failed",
         };
-        let is_silence = refusal.is_silence();
+        let is_silence = error.is_silence();
         let page = Page {
             title: heading.to_owned(),
             section: "-",
@@ -212,19 +212,19 @@ impl Console {
             is_live: is_silence,
             body: html! {
                 h1 data-refused { (heading) }
-                p { (words::capital(&words::beginning(refusal.why.trim_end_matches('.'), 1_000))) "." }
-                @if let (404, Some(name)) = (refusal.status, segments(&view.request.path).get(1)) {
+                p { (words::capital(&words::beginning(error.why.trim_end_matches('.'), 1_000))) "." }
+                @if let (404, Some(name)) = (error.status, segments(&view.request.path).get(1)) {
                     p { a href=(view.link(&["search"], &[("q", name)])) { "Search for " bdi { (name) } } ", or switch to another region at the top of the page." }
                 }
                 @if is_silence { p { "This page retries every few seconds. See " a href=(view.link(&["nodes"], &[])) { "Nodes" } " to find out which nodes are unreachable." } }
             },
         };
-        layout::framed(view, refusal.status, page, self.bar(view))
+        layout::framed(view, error.status, page, self.bar(view))
     }
 }
 
 /// The pages that need the permissions of AWS's actions.
-async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, Refusal> {
+async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, PageError> {
     match *path {
         ["queues", name, "settings"] => pages::settings::queue(view, name).await,
         ["topics", name, "settings"] => pages::settings::topic(view, name).await,
@@ -269,7 +269,7 @@ async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, Refusal> {
 }
 
 /// Executes a form and returns the redirect URL.
-async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, Refusal> {
+async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, PageError> {
     let form = Members::parse(sent);
     match *path {
         ["queues", name, "messages", at] => pages::message::change(view, name, at).await,
@@ -280,8 +280,8 @@ async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, R
     }
 }
 
-fn no_such_page() -> Refusal {
-    Refusal {
+fn no_such_page() -> PageError {
+    PageError {
         status: 404,
         why: "This page does not exist".to_owned(),
     }

@@ -9,14 +9,14 @@ use serde_json::Value;
 use thiserror::Error;
 
 /// A pending document.
-pub type Answering<'a> = Pin<Box<dyn Future<Output = Result<Value, Refusal>> + Send + 'a>>;
+pub type Answering<'a> = Pin<Box<dyn Future<Output = Result<Value, PageError>> + Send + 'a>>;
 
 /// A request in one of AWS's protocols.
 pub type ApiRequest = http::Request<Bytes>;
 
 /// The pending response to an [`ApiRequest`].
 pub type Sending<'a> =
-    Pin<Box<dyn Future<Output = Result<http::Response<Bytes>, Refusal>> + Send + 'a>>;
+    Pin<Box<dyn Future<Output = Result<http::Response<Bytes>, PageError>> + Send + 'a>>;
 
 /// Fetches data on behalf of one viewer, with that viewer's permissions.
 pub trait Documents: Send + Sync {
@@ -33,14 +33,14 @@ pub trait Documents: Send + Sync {
 /// Why a document or page is unavailable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{why}")]
-pub struct Refusal {
+pub struct PageError {
     /// The HTTP status: 404 if not found, 403 if access is denied, 503 if no node responds.
     pub status: u16,
     /// The error message.
     pub why: String,
 }
 
-impl Refusal {
+impl PageError {
     /// Whether the source did not respond, so that a cached document may be shown instead.
     pub(crate) const fn is_silence(&self) -> bool {
         self.status >= 500

@@ -6,7 +6,7 @@ use levada_admin_model::topology::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::View;
 
 /// One page of queues.
@@ -46,7 +46,7 @@ pub(crate) async fn load(
     view: &View<'_>,
     sort: &str,
     only_dead_letter_queues: bool,
-) -> Result<Arc<QueuePage>, Refusal> {
+) -> Result<Arc<QueuePage>, PageError> {
     let request = json!({
         "focus": view.query.get("q"), "page": view.query.number("page"), "sort": sort,
         "only_dead_letter_queues": only_dead_letter_queues, "allow_stale": true,

@@ -28,6 +28,6 @@ mod widgets;
 pub mod words;
 
 pub use console::Console;
-pub use documents::{Answering, ApiRequest, Documents, Refusal, Scope, Sending};
+pub use documents::{Answering, ApiRequest, Documents, PageError, Scope, Sending};
 pub use inventory::{QueuePage, QueueRow};
 pub use request::{Answer, Request, Who};

@@ -6,7 +6,7 @@ use levada_admin_model::queues::{Message, Removed};
 use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::request::Members;
 use crate::view::View;
 use crate::words;
@@ -16,11 +16,11 @@ pub(crate) struct Submission<'a> {
     pub(crate) form: Members,
     /// The selectors of the chosen messages.
     pub(crate) selected: Vec<String>,
-    error: Option<&'a Refusal>,
+    error: Option<&'a PageError>,
 }
 
 impl<'a> Submission<'a> {
-    pub(crate) fn new(view: &View<'_>, error: Option<&'a Refusal>) -> Self {
+    pub(crate) fn new(view: &View<'_>, error: Option<&'a PageError>) -> Self {
         let body = view.request.form.as_deref().unwrap_or_default();
         let selected = form_urlencoded::parse(body).filter(|(name, _)| name == "id");
         Self {
@@ -93,7 +93,7 @@ pub(crate) async fn all(
     queue: &str,
     to: Option<&str>,
     rate: Option<u64>,
-) -> Result<(), Refusal> {
+) -> Result<(), PageError> {
     let mut request = json!({ "SourceArn": view.queue_arn(queue) });
     if let Some(to) = to {
         request["DestinationArn"] = json!(view.queue_arn(to));
@@ -107,7 +107,7 @@ pub(crate) async fn all(
 }
 
 /// Cancels a move task. Messages that were already moved are not restored.
-pub(crate) async fn cancel(view: &View<'_>, task: &str) -> Result<(), Refusal> {
+pub(crate) async fn cancel(view: &View<'_>, task: &str) -> Result<(), PageError> {
     let request = json!({ "TaskHandle": task });
     view.call("AmazonSQS.CancelMessageMoveTask", request)
         .await
@@ -120,9 +120,9 @@ pub(crate) async fn selected(
     section: &str,
     queue: &str,
     input: &Submission<'_>,
-) -> Result<String, Refusal> {
+) -> Result<String, PageError> {
     if input.selected.is_empty() {
-        return Err(Refusal {
+        return Err(PageError {
             status: 400,
             why: "select at least one message".to_owned(),
         });
@@ -147,7 +147,7 @@ pub(crate) async fn selected(
     ))
 }
 
-async fn delete(view: &View<'_>, queue: &str, messages: &[String]) -> Result<Removed, Refusal> {
+async fn delete(view: &View<'_>, queue: &str, messages: &[String]) -> Result<Removed, PageError> {
     view.ask(
         "queues/delete-messages",
         json!({ "name": queue, "messages": messages }),
@@ -217,7 +217,7 @@ pub(crate) async fn edited(
     message: &Message,
     to: &str,
     body: &str,
-) -> Result<bool, Refusal> {
+) -> Result<bool, PageError> {
     // An empty deletion verifies the permissions before anything is sent.
     delete(view, queue, &[]).await?;
     let mut request = json!({ "QueueUrl": view.queue_url(to), "MessageBody": body, "MessageAttributes": attributes(message) });

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::documents::{Documents, Refusal, Scope};
+use crate::documents::{Documents, PageError, Scope};
 use crate::kept::Kept;
 use crate::request::{Members, ROOT, Request, Who, in_path};
 use crate::words;
@@ -63,9 +63,9 @@ impl<'a> View<'a> {
     }
 
     /// The same request for another region of the account.
-    pub(crate) fn in_region(&self, region: &str) -> Result<Self, Refusal> {
+    pub(crate) fn in_region(&self, region: &str) -> Result<Self, PageError> {
         let mut view = Self::new(self.request, self.documents, self.kept, self.may_change);
-        view.scope.region = region.parse().map_err(|_| Refusal {
+        view.scope.region = region.parse().map_err(|_| PageError {
             status: 400,
             why: format!("invalid region {region:?}"),
         })?;
@@ -73,7 +73,7 @@ impl<'a> View<'a> {
     }
 
     /// Rejects an invalid account or region, so that a form never falls back to the default scope.
-    pub(crate) fn check_scope(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_scope(&self) -> Result<(), PageError> {
         for (name, used) in [
             ("account", self.scope.account.to_string()),
             ("region", self.scope.region.to_string()),
@@ -83,7 +83,7 @@ impl<'a> View<'a> {
                 .get(name)
                 .filter(|text| !text.trim().eq_ignore_ascii_case(&used))
             {
-                return Err(Refusal {
+                return Err(PageError {
                     status: 400,
                     why: format!("invalid {name} {text:?}: expected a value such as {used}"),
                 });
@@ -93,8 +93,8 @@ impl<'a> View<'a> {
     }
 
     /// The part of a resource that the URL selects, such as an object or an access key.
-    pub(crate) fn item(&self) -> Result<&str, Refusal> {
-        self.query.get("item").ok_or_else(|| Refusal {
+    pub(crate) fn item(&self) -> Result<&str, PageError> {
+        self.query.get("item").ok_or_else(|| PageError {
             status: 400,
             why: "the URL lacks the parameter item".to_owned(),
         })
@@ -105,7 +105,7 @@ impl<'a> View<'a> {
         &self,
         view: &str,
         more: Value,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, PageError> {
         parse(within(self.ask_slow(view, more)).await?)
     }
 
@@ -114,7 +114,7 @@ impl<'a> View<'a> {
         &self,
         view: &str,
         more: Value,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, PageError> {
         let mut question = json!({ "access_key": self.scope.account.to_string(), "region": self.scope.region.as_str() });
         if let (Some(question), Value::Object(more)) = (question.as_object_mut(), more) {
             question.extend(more.into_iter().filter(|(_, value)| !value.is_null()));
@@ -127,12 +127,12 @@ impl<'a> View<'a> {
         &self,
         view: &str,
         question: Value,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, PageError> {
         parse(within(self.documents.ask(view, question)).await?)
     }
 
     /// Calls an action of AWS's API.
-    pub(crate) async fn call(&self, target: &str, request: Value) -> Result<Value, Refusal> {
+    pub(crate) async fn call(&self, target: &str, request: Value) -> Result<Value, PageError> {
         within(self.documents.call(target, &self.scope, request)).await
     }
 
@@ -140,8 +140,8 @@ impl<'a> View<'a> {
     pub(crate) async fn or_before<T: Any + Send + Sync>(
         &self,
         name: &str,
-        asked: impl Future<Output = Result<T, Refusal>>,
-    ) -> Result<Arc<T>, Refusal> {
+        asked: impl Future<Output = Result<T, PageError>>,
+    ) -> Result<Arc<T>, PageError> {
         let key = format!(
             "{:?} {:?} {} {name}",
             self.request.who,
@@ -154,14 +154,14 @@ impl<'a> View<'a> {
                 self.kept.put(key, document.clone(), self.now_ms);
                 Ok(document)
             }
-            Err(refusal) if refusal.is_silence() => match self.kept.get(&key) {
+            Err(error) if error.is_silence() => match self.kept.get(&key) {
                 Some((at_ms, document)) => {
-                    self.note_stale(at_ms, refusal.why);
+                    self.note_stale(at_ms, error.why);
                     Ok(document)
                 }
-                None => Err(refusal),
+                None => Err(error),
             },
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         }
     }
 
@@ -275,15 +275,15 @@ impl<'a> View<'a> {
 }
 
 /// Decodes a response.
-pub(crate) fn parse<T: DeserializeOwned>(response: Value) -> Result<T, Refusal> {
-    serde_json::from_value(response).map_err(|error| Refusal {
+pub(crate) fn parse<T: DeserializeOwned>(response: Value) -> Result<T, PageError> {
+    serde_json::from_value(response).map_err(|error| PageError {
         status: 502,
         why: format!("failed to decode the node's response: {error}"),
     })
 }
 
-async fn within(asked: impl Future<Output = Result<Value, Refusal>>) -> Result<Value, Refusal> {
-    let silence = |_| Refusal {
+async fn within(asked: impl Future<Output = Result<Value, PageError>>) -> Result<Value, PageError> {
+    let silence = |_| PageError {
         status: 504,
         why: format!("the request timed out after {} s", ASK_MAX.as_secs_f32()),
     };

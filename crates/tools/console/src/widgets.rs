@@ -7,7 +7,7 @@ use levada_admin_model::topology::{self, Node};
 use maud::{Markup, html};
 
 use crate::api::Attributes;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Field, Kind, decode_rows};
 use crate::indent::indented;
 use crate::layout::{Page, scope_members};
@@ -65,13 +65,17 @@ fn render_table(headings: &[&str], cells: &[Markup], placeholder: &str) -> Marku
 }
 
 /// A section of a page. An error in its content does not fail the page.
-pub(crate) fn section(heading: &str, actions: &Markup, content: Result<Markup, Refusal>) -> Markup {
+pub(crate) fn section(
+    heading: &str,
+    actions: &Markup,
+    content: Result<Markup, PageError>,
+) -> Markup {
     html! {
         section {
             div.head { h2 { (heading) } div.toolbar { (actions) } }
             @match content {
                 Ok(content) => { (content) }
-                Err(refusal) => { p.refused { "Failed to load this section: " (refusal.why) } }
+                Err(error) => { p.refused { "Failed to load this section: " (error.why) } }
             }
         }
     }

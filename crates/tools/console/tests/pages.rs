@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use levada_console::{
-    Answer, Answering, ApiRequest, Console, Documents, Refusal, Request, Scope, Sending, Who,
+    Answer, Answering, ApiRequest, Console, Documents, PageError, Request, Scope, Sending, Who,
 };
 use levada_types::{AccountId, Region};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ const SCRIPT: &str = "<script>alert(1)</script>";
 /// Documents by view, and the recorded requests.
 #[derive(Default)]
 struct Fixed {
-    documents: Mutex<BTreeMap<&'static str, Result<Value, Refusal>>>,
+    documents: Mutex<BTreeMap<&'static str, Result<Value, PageError>>>,
     asked: Mutex<Vec<(String, Value)>>,
 }
 
@@ -42,19 +42,19 @@ impl Fixed {
         self.documents.lock().unwrap().insert(view, Ok(document));
     }
 
-    fn refuse(&self, view: &'static str, status: u16, why: &str) {
-        let refusal = Refusal {
+    fn fail(&self, view: &'static str, status: u16, why: &str) {
+        let error = PageError {
             status,
             why: why.to_owned(),
         };
-        self.documents.lock().unwrap().insert(view, Err(refusal));
+        self.documents.lock().unwrap().insert(view, Err(error));
     }
 
-    fn answer(&self, name: &str, question: Value) -> Result<Value, Refusal> {
+    fn answer(&self, name: &str, question: Value) -> Result<Value, PageError> {
         self.asked.lock().unwrap().push((name.to_owned(), question));
         let documents = self.documents.lock().unwrap();
         let unknown = || {
-            Err(Refusal {
+            Err(PageError {
                 status: 404,
                 why: format!("there is no {name}"),
             })
@@ -163,7 +163,7 @@ async fn unreachable_node_is_reported_while_doctor_is_waiting() {
         "status",
         json!({ "ready": true, "members": [{ "node": "n1", "state": "self" }, silent] }),
     );
-    documents.refuse("doctor", 504, "no answer in time");
+    documents.fail("doctor", 504, "no answer in time");
     let (_, said) = page(&Console::new(false), &documents, "").await;
     assert_in_order(
         &said,
@@ -197,7 +197,7 @@ async fn untrusted_content_is_escaped() {
         "topology/queues",
         json!({ "matched": 1, "rows": [{ "queue": { "name": SCRIPT } }] }),
     );
-    documents.refuse("topics/list", 500, SCRIPT);
+    documents.fail("topics/list", 500, SCRIPT);
     let addresses = [
         "",
         "/queues",
@@ -232,7 +232,7 @@ async fn cached_document_is_shown_when_source_is_unavailable() {
     documents.put("queues/peek", json!({ "messages": [] }));
     let (_, before) = page(&console, &documents, "/queues/orders").await;
     assert!(before.contains(WAITING) && !before.contains("Some data on this page is out of date"));
-    documents.refuse("queues/show", 503, "no leader answers");
+    documents.fail("queues/show", 503, "no leader answers");
     let (status, after) = page(&console, &documents, "/queues/orders").await;
     assert_eq!(status, 200);
     assert_in_order(
@@ -245,12 +245,15 @@ async fn cached_document_is_shown_when_source_is_unavailable() {
         ],
     );
     // A topic of the same name has no cached document.
-    documents.refuse("topics/show", 503, "no leader answers");
+    documents.fail("topics/show", 503, "no leader answers");
     assert_eq!(page(&console, &documents, "/topics/orders").await.0, 503);
     // A viewer without permission must not see the cached document.
-    documents.refuse("queues/show", 403, "not allowed");
-    let (status, refused) = page(&console, &documents, "/queues/orders").await;
-    assert!(status == 403 && !refused.contains(WAITING), "{refused}");
+    documents.fail("queues/show", 403, "not allowed");
+    let (status, error_page) = page(&console, &documents, "/queues/orders").await;
+    assert!(
+        status == 403 && !error_page.contains(WAITING),
+        "{error_page}"
+    );
 }
 
 #[tokio::test]

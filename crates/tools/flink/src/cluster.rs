@@ -249,7 +249,7 @@ impl Cluster {
             .await;
         match cancelled {
             // The job has already ended.
-            Err(FlinkError::Refused(_))
+            Err(FlinkError::Rejected(_))
                 if self.job(id).await?.is_some_and(|j| j.state.is_over()) =>
             {
                 Ok(())

@@ -17,7 +17,7 @@ pub enum FlinkError {
     },
     /// Flink rejected the request.
     #[error("{0}")]
-    Refused(Problem),
+    Rejected(Problem),
     /// The job, session or JAR does not exist.
     #[error("{0}")]
     Unknown(Problem),

@@ -161,7 +161,7 @@ impl Http {
         });
         Err(match status {
             StatusCode::NOT_FOUND => FlinkError::Unknown(problem),
-            _ => FlinkError::Refused(problem),
+            _ => FlinkError::Rejected(problem),
         })
     }
 

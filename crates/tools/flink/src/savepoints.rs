@@ -114,7 +114,7 @@ impl Cluster {
         loop {
             match self.savepoint(id, &trigger).await? {
                 Savepoint::Written(location) => return Ok(location),
-                Savepoint::Failed(problem) => return Err(FlinkError::Refused(problem)),
+                Savepoint::Failed(problem) => return Err(FlinkError::Rejected(problem)),
                 Savepoint::InProgress => sleep(backoff.next_delay()).await,
             }
         }

@@ -152,7 +152,7 @@ async fn serve(stream: TcpStream, asked: mpsc::Sender<Asked>) {
 async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Reply {
     // A web page in a local browser could otherwise steal an event.
     if request.headers().contains_key(ORIGIN) || request.headers().contains_key("sec-fetch-site") {
-        return refusal(
+        return error_reply(
             StatusCode::FORBIDDEN,
             "Forbidden",
             "Only the function's process may call the Runtime API",
@@ -270,7 +270,7 @@ pub(crate) fn accepted() -> Reply {
 
 /// The response to a result for an invocation that is not in flight.
 pub(crate) fn invalid_id() -> Reply {
-    refusal(
+    error_reply(
         StatusCode::BAD_REQUEST,
         "InvalidRequestID",
         "Invalid request ID",
@@ -279,7 +279,7 @@ pub(crate) fn invalid_id() -> Reply {
 
 /// The response to an oversized result.
 pub(crate) fn too_large() -> Reply {
-    refusal(
+    error_reply(
         StatusCode::PAYLOAD_TOO_LARGE,
         "RequestEntityTooLarge",
         &format!("Exceeded maximum allowed payload size ({ANSWER_BYTES_MAX} bytes)."),
@@ -287,7 +287,7 @@ pub(crate) fn too_large() -> Reply {
 }
 
 fn unknown() -> Reply {
-    refusal(
+    error_reply(
         StatusCode::NOT_FOUND,
         "NotFound",
         "No such path in the Runtime API",
@@ -295,14 +295,14 @@ fn unknown() -> Reply {
 }
 
 fn broken() -> Reply {
-    refusal(
+    error_reply(
         StatusCode::INTERNAL_SERVER_ERROR,
         "InternalServerError",
         "The request was incomplete, or the function is shutting down",
     )
 }
 
-fn refusal(status: StatusCode, kind: &str, message: &str) -> Reply {
+fn error_reply(status: StatusCode, kind: &str, message: &str) -> Reply {
     let body = json!({"errorType": kind, "errorMessage": message});
     reply(status, body.to_string().into())
 }

@@ -65,7 +65,7 @@ impl Job {
                 Ok(None) | Err(FlinkError::Unanswered { .. }) => {
                     return match self.told.is_empty() {
                         true => Ok(()),
-                        false => Err(SqlError::Flink(FlinkError::Refused(Problem {
+                        false => Err(SqlError::Flink(FlinkError::Rejected(Problem {
                             message: format!("the Flink job failed too many times: {}", self.told),
                             position: None,
                         }))),

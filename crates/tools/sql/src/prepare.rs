@@ -117,7 +117,7 @@ impl<'a> Run<'a> {
         sent: &Edited<'_>,
         error: FlinkError,
     ) -> SqlError {
-        let (FlinkError::Refused(problem) | FlinkError::Unknown(problem)) = error else {
+        let (FlinkError::Rejected(problem) | FlinkError::Unknown(problem)) = error else {
             return SqlError::Flink(error);
         };
         let message = plain(&problem);

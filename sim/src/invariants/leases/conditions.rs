@@ -20,7 +20,7 @@ impl Invariant for Conditions {
             (Call::Write(_, write), Answer::DoneOn(before)) => {
                 write.may_be_done_on(before.as_ref())
             }
-            (Call::Write(_, write), Answer::Refused(lease)) => {
+            (Call::Write(_, write), Answer::ConditionFailed(lease)) => {
                 !write.may_be_done_on(lease.as_ref())
             }
             (Call::Write(number, write), Answer::DoneTo(after)) => {

@@ -102,7 +102,7 @@ async fn put(
     match (result.status(), shown) {
         (WriteStatus::Done, shown) if form.wants_before => Ok(Answer::DoneOn(shown)),
         (WriteStatus::Done, Some(shown)) => Ok(Answer::DoneTo(shown)),
-        (WriteStatus::ConditionFailed, shown) => Ok(Answer::Refused(shown)),
+        (WriteStatus::ConditionFailed, shown) => Ok(Answer::ConditionFailed(shown)),
         _ => Err(Failed::Unknown),
     }
 }

@@ -127,7 +127,7 @@ impl Worker {
         };
         if let Call::Write(number, write) = asked {
             match (&answer, write) {
-                (Answer::Refused(_), _) => {
+                (Answer::ConditionFailed(_), _) => {
                     self.held.remove(&number);
                 }
                 (_, Write::Create { owner } | Write::Take { owner, .. }) => {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::Broker;
-use levada_engine::proto::{CatalogRefusal, SubscriptionRow};
+use levada_engine::proto::{CatalogError, SubscriptionRow};
 use levada_types::AccountId;
 
 use super::{AGAIN, FILTER, Plan, find};
@@ -168,5 +168,5 @@ async fn unsubscribe(broker: &Broker, plan: Plan, subscription: u64) -> bool {
         return false;
     };
     let gone = broker.unsubscribe(topic.row.topic, subscription, 0).await;
-    matches!(gone, Ok(Ok(()) | Err(CatalogRefusal::NoSuchSubscription)))
+    matches!(gone, Ok(Ok(()) | Err(CatalogError::NoSuchSubscription)))
 }

@@ -36,7 +36,7 @@ fn check(text: &str, expected: Json) {
     assert_eq!(meaning(text), Ok(expected), "{text}");
 }
 
-fn refused(text: &str, line: usize, word: &str) {
+fn assert_rejected(text: &str, line: usize, word: &str) {
     let problem = meaning(text).unwrap_err();
     assert!(
         problem.line == line && problem.why.contains(word),
@@ -89,23 +89,23 @@ fn self_reference_resolves_to_previous_value() {
         "p = a, p = ${p}\":b\", l = [1], l += 2, l += 3, m += 4, o { x = 1 }, o = ${o} { y = 2 }",
         json!({"p": "a:b", "l": ["1", "2", "3"], "m": ["4"], "o": {"x": "1", "y": "2"}}),
     );
-    refused("a = ${b}\nb = ${a}", 2, "is not defined");
+    assert_rejected("a = ${b}\nb = ${a}", 2, "is not defined");
 }
 
 #[test]
 fn errors_include_line_number() {
-    refused("a = 1\nb {\n c = 2\n", 2, "never closed");
-    refused("a = 1\n}", 2, "without a matching");
-    refused("a = 1\n\nb = \"x\ny\"", 3, "unterminated string");
-    refused("q { name = x max = 3 }", 1, "comma");
-    refused("a\nb = 1", 1, "followed by the end of the line");
-    refused("a = 1\nb = ${NONE}", 2, "${?NONE}");
-    refused("a = 1,, b = 2", 1, "comma");
-    refused("a =", 1, "no value");
-    refused("a = x@y", 1, "quotes");
-    refused("a..b = 1", 1, "dot");
-    refused("[1]", 1, "list");
-    refused("a = {} 5", 1, "different types");
+    assert_rejected("a = 1\nb {\n c = 2\n", 2, "never closed");
+    assert_rejected("a = 1\n}", 2, "without a matching");
+    assert_rejected("a = 1\n\nb = \"x\ny\"", 3, "unterminated string");
+    assert_rejected("q { name = x max = 3 }", 1, "comma");
+    assert_rejected("a\nb = 1", 1, "followed by the end of the line");
+    assert_rejected("a = 1\nb = ${NONE}", 2, "${?NONE}");
+    assert_rejected("a = 1,, b = 2", 1, "comma");
+    assert_rejected("a =", 1, "no value");
+    assert_rejected("a = x@y", 1, "quotes");
+    assert_rejected("a..b = 1", 1, "dot");
+    assert_rejected("[1]", 1, "list");
+    assert_rejected("a = {} 5", 1, "different types");
 }
 
 #[test]

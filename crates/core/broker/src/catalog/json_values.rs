@@ -1,7 +1,7 @@
 //! Typed JSON rows that are stored as catalog values, so every node reads them locally. A field that a later version
 //! adds to a row must have a default.
 
-use levada_engine::proto::{CatalogRefusal, ValueWrite};
+use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_router::RouteError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,7 +25,7 @@ pub trait Document: Serialize + DeserializeOwned + PartialEq + Clone {
 pub enum DocumentError<E> {
     /// The edit function returned this error.
     #[error("refused")]
-    Refused(E),
+    Rejected(E),
     /// The catalog is unavailable, or every attempt conflicted with another update.
     #[error(transparent)]
     Route(#[from] RouteError),
@@ -112,7 +112,7 @@ impl Broker {
             let before = kept
                 .map(|(value, _)| decode_row::<T>(T::KIND, name, &value))
                 .transpose()?;
-            let (after, answer) = edit(before.clone()).map_err(DocumentError::Refused)?;
+            let (after, answer) = edit(before.clone()).map_err(DocumentError::Rejected)?;
             if after == before {
                 return Ok(answer);
             }
@@ -124,7 +124,7 @@ impl Broker {
             };
             match self.set_values(vec![write]).await? {
                 Ok(()) => return Ok(answer),
-                Err(CatalogRefusal::Changed) => {}
+                Err(CatalogError::Changed) => {}
                 Err(_) => return Err(DocumentError::Full),
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use levada_engine::proto::{CatalogRefusal, SetValues, ValueWrite, catalog};
+use levada_engine::proto::{CatalogError, SetValues, ValueWrite, catalog};
 use levada_router::{CatalogRounds, Change, RouteError, method, unexpected};
 use levada_rpc::Class;
 use levada_types::boxed;
@@ -158,9 +158,7 @@ impl Broker {
                 self.router.spread_catalog(SPREAD_MAX).await;
                 Ok(Ok(()))
             }
-            Err(refusal @ (CatalogRefusal::Changed | CatalogRefusal::ValuesFull)) => {
-                Ok(Err(refusal))
-            }
+            Err(error @ (CatalogError::Changed | CatalogError::ValuesFull)) => Ok(Err(error)),
             other => unexpected(other),
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_engine::proto::{
-    AttributePath, CatalogRefusal, Comparator, Comparison, ConditionStep, ItemRead, ItemWrite,
+    AttributePath, CatalogError, Comparator, Comparison, ConditionStep, ItemRead, ItemWrite,
     KeyDefinition, KeySchema, KeyType, Operand, PathStep, QueryTable, RangeCondition, RangeTest,
     ReadItems, TableRow, TableSizeReply, WriteDelete, WriteItems, WriteStatus, condition_step,
     item_write, operand, path_step,
@@ -101,7 +101,7 @@ impl<'a> InternalTable<'a> {
             {
                 Ok(table) => return Ok(Self { broker, table }),
                 // Another node created it first. The next attempt finds it.
-                Err(CatalogRefusal::TableExists) => {}
+                Err(CatalogError::TableExists) => {}
                 Err(_) => break,
             }
         }

@@ -72,8 +72,8 @@ impl Broker {
                     Ok(answer) => return Ok(answer),
                     // The request was not executed, so it is safe to retry.
                     Err(CallError::Unreachable { sent: false }) => {}
-                    Err(CallError::Remote(refusal))
-                        if [NOT_LEADER, NOT_A_MEMBER].contains(&refusal.code) => {}
+                    Err(CallError::Remote(error))
+                        if [NOT_LEADER, NOT_A_MEMBER].contains(&error.code) => {}
                     Err(CallError::Overloaded) => return Err(RouteError::Overloaded),
                     Err(_) => return Err(RouteError::Unavailable),
                 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{
-    self, CatalogRefusal, CreateQueue, DeleteQueue, MoveTaskRow, NotePurge, QueueRow,
+    self, CatalogError, CreateQueue, DeleteQueue, MoveTaskRow, NotePurge, QueueRow,
     SetQueueAttributes, StartMoveTask, TagQueue, UntagQueue, UpdateMoveTask, catalog,
     catalog_outcome, command, outcome,
 };
@@ -238,7 +238,7 @@ impl Broker {
 
     async fn configure_queue(&self, row: &QueueRow) -> Change<Arc<Queue>> {
         let Some(queue) = Queue::from_row(row).map(Arc::new) else {
-            return Ok(Err(CatalogRefusal::Unspecified));
+            return Ok(Err(CatalogError::Unspecified));
         };
         // A partition whose leader is unreachable is configured later: when its leader sees the change in the catalog,
         // or by the first request that finds it out of date.

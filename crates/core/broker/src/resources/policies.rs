@@ -1,6 +1,6 @@
 //! Edits the access policies of all queues, topics, streams and tables, in every account. The policies are opaque text here.
 
-use levada_engine::proto::CatalogRefusal;
+use levada_engine::proto::CatalogError;
 use levada_router::RouteError;
 use levada_types::{QueueId, boxed};
 
@@ -51,7 +51,7 @@ impl Broker {
                 streams.cloned().collect::<Vec<_>>(),
             )
         });
-        let mut refusals = Vec::new();
+        let mut errors = Vec::new();
         for id in queues {
             if let Some(queue) = self.queue(id)
                 && let Some(mut policy) = queue.attributes.get(ATTRIBUTE).cloned()
@@ -59,17 +59,17 @@ impl Broker {
             {
                 let attributes = [(ATTRIBUTE.to_owned(), policy)].into();
                 let changed = self.set_queue_attributes(&queue, attributes, Some(queue.version));
-                refusals.extend(changed.await?.err());
+                errors.extend(changed.await?.err());
             }
         }
         for mut row in topics {
             if row.attributes.get_mut(ATTRIBUTE).is_some_and(edit.apply) {
-                refusals.extend(self.set_topic(row).await?.err());
+                errors.extend(self.set_topic(row).await?.err());
             }
         }
         for mut row in tables {
             if row.tags.get_mut(edit.table_tag).is_some_and(edit.apply) {
-                refusals.extend(self.change_table(row).await?.err());
+                errors.extend(self.change_table(row).await?.err());
             }
         }
         for mut row in streams {
@@ -81,10 +81,10 @@ impl Broker {
                 is_changed |= (edit.apply)(&mut queue.policy);
             }
             if is_changed {
-                refusals.extend(self.change_stream(row).await?.err());
+                errors.extend(self.change_stream(row).await?.err());
             }
         }
         // Any other error means that the resource is being deleted.
-        Ok(!refusals.contains(&CatalogRefusal::Changed))
+        Ok(!errors.contains(&CatalogError::Changed))
     }
 }

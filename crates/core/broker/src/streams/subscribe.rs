@@ -11,7 +11,7 @@ use prost::Message as _;
 use tokio::sync::watch;
 
 use crate::broker::Broker;
-use crate::state::streams::subscriptions::{SubscriptionKey, SubscriptionRefused, Subscriptions};
+use crate::state::streams::subscriptions::{SubscribeError, SubscriptionKey, Subscriptions};
 
 /// Timeout of a query for a member's subscription.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ impl Broker {
     pub async fn begin_subscription(
         &self,
         key: SubscriptionKey,
-    ) -> Result<watch::Receiver<()>, SubscriptionRefused> {
+    ) -> Result<watch::Receiver<()>, SubscribeError> {
         let (router, subscriptions) = (&self.router, &self.state.streams.subscriptions);
         let begun = subscriptions.begin(key.clone())?;
         let request = peer::SubscribeRequest {
@@ -36,21 +36,21 @@ impl Broker {
         let others = router.members().all().into_keys();
         let asked = others.filter(|node| *node != router.node()).map(|node| {
             let body = body.clone();
-            async move { refused_by(router, node, body).await }
+            async move { is_rejected_by(router, node, body).await }
         });
         if futures::future::join_all(asked).await.contains(&true) {
             subscriptions.withdraw(&key, begun.number);
-            return Err(SubscriptionRefused::TooSoon);
+            return Err(SubscribeError::TooSoon);
         }
         if subscriptions.stays(&key, begun.number) {
             Ok(begun.ended)
         } else {
-            Err(SubscriptionRefused::TooSoon)
+            Err(SubscribeError::TooSoon)
         }
     }
 }
 
-async fn refused_by(router: &Router, node: NodeId, body: Bytes) -> bool {
+async fn is_rejected_by(router: &Router, node: NodeId, body: Bytes) -> bool {
     let Some(peer) = router.members().peer(node) else {
         return false;
     };
@@ -80,6 +80,6 @@ pub(super) fn answer(
         consumer: request.consumer,
         shard: request.shard,
     };
-    let too_soon = subscriptions.refuses(&key, router.node(), question.from);
+    let too_soon = subscriptions.rejects(&key, router.node(), question.from);
     Ok(peer::SubscribeReply { too_soon }.encode_to_vec().into())
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_engine::proto::{CatalogRefusal, ValueWrite};
+use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_router::tier::{StoreError, TierError, TierStore, request};
 use tokio::time::sleep;
 
@@ -89,7 +89,7 @@ async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result
         if_version: Some(0),
     };
     match broker.set_values(vec![value]).await {
-        Ok(Ok(()) | Err(CatalogRefusal::Changed)) => {}
+        Ok(Ok(()) | Err(CatalogError::Changed)) => {}
         Ok(Err(_)) => return Err(unrecorded("the catalog is full")),
         Err(error) => return Err(unrecorded(&error.to_string())),
     }

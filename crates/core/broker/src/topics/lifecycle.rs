@@ -34,7 +34,7 @@ impl Broker {
         row.partitions = self.router.place_queue(&row.name, fifo);
         let topic = match self.write_topic(row, 0).await? {
             Ok(topic) => topic,
-            Err(refusal) => return Ok(Err(refusal)),
+            Err(error) => return Ok(Err(error)),
         };
         // Failures are ignored, because the topic has no subscriptions yet. A partition whose leader is unreachable is
         // configured when that leader sees the change in the catalog, or by the first publish that finds it out of

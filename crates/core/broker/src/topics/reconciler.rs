@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use levada_engine::proto::CatalogRefusal;
+use levada_engine::proto::CatalogError;
 use levada_router::RouteError;
 use levada_types::limits::CONFIRMATION_TOKEN_MS;
 use levada_types::{Timestamp, boxed};
@@ -39,10 +39,10 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
     while let Some(topic) = next() {
         match broker.drop_topic(topic).await? {
             // `NoSuchTopic` means that another node has completed the deletion.
-            Ok(()) | Err(CatalogRefusal::NoSuchTopic) => {}
-            Err(refusal) => {
+            Ok(()) | Err(CatalogError::NoSuchTopic) => {}
+            Err(error) => {
                 tracing::error!(
-                    ?refusal,
+                    refusal = ?error,
                     topic,
                     "failed to remove the subscriptions of a deleted topic"
                 );

@@ -23,13 +23,13 @@ pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Byte
     let group = router.route(partition).and_then(|route| route.group());
     let reply = match (group, request.kind) {
         (Some(group), Some(kind)) => carry_out(cluster, group, kind).await,
-        _ => Err(OperationError::Refused(format!(
+        _ => Err(OperationError::Rejected(format!(
             "{} no longer has a replica of {partition}; try again",
             router.node()
         ))),
     };
     let reply = reply.unwrap_or_else(|error| BackupReply {
-        refusal: error.to_string(),
+        error: error.to_string(),
         ..BackupReply::default()
     });
     Ok(reply.encode_to_vec().into())

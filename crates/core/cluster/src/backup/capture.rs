@@ -89,7 +89,7 @@ impl Capture {
             .blocking
             .run(move || group.freeze(&point))
             .await;
-        let frozen = frozen.ok().flatten().ok_or_else(|| OperationError::Refused(format!(
+        let frozen = frozen.ok().flatten().ok_or_else(|| OperationError::Rejected(format!(
 "the replica of {} on {} has fallen behind; try again, or use --endpoint to back up from another node", self.group.id(), router.node())))?;
         let payloads = Payloads::of(&frozen, allows_gaps.then(|| self.outage.clone()));
         Ok((frozen, payloads))
@@ -100,7 +100,7 @@ impl Capture {
 pub(super) async fn catch_up(router: &Router, group: &Group) -> Result<(), OperationError> {
     router.catch_up(group).await.map_err(|e| {
         let partition = group.id();
-        OperationError::Refused(format!(
+        OperationError::Rejected(format!(
             "cannot verify that this node's replica of {partition} is up to date: {e}. \
              Run `levada doctor` to find the cause, then try again, \
              or use --endpoint to back up from another node"

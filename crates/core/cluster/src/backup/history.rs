@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use levada_engine::Catalog;
-use levada_engine::proto::{CatalogRefusal, SetValues, ValueWrite, catalog};
+use levada_engine::proto::{CatalogError, SetValues, ValueWrite, catalog};
 use levada_storage::WrappedKey;
 use levada_types::boxed;
 use serde::de::DeserializeOwned;
@@ -111,7 +111,7 @@ impl Operator {
         };
         self.set_backup_values(vec![create]).await?;
         self.backup_key(&key.master).ok_or_else(|| {
-            OperationError::Refused("this node's catalog replica is behind; try again".into())
+            OperationError::Rejected("this node's catalog replica is behind; try again".into())
         })
     }
 
@@ -132,7 +132,7 @@ impl Operator {
     async fn set_backup_values(&self, writes: Vec<ValueWrite>) -> Result<(), OperationError> {
         let router = &self.cluster.router;
         if router.catalog().group().read(|state| state.format()) < VALUES_FORMAT {
-            return Err(OperationError::Refused(
+            return Err(OperationError::Rejected(
                 "the cluster cannot store backup metadata until its data format has been upgraded"
                     .into(),
             ));
@@ -141,8 +141,8 @@ impl Operator {
             .plain_change(catalog::Kind::SetValues(SetValues { writes }))
             .await?
         {
-            Ok(()) | Err(CatalogRefusal::Changed) => Ok(()),
-            Err(_) => Err(OperationError::Refused(
+            Ok(()) | Err(CatalogError::Changed) => Ok(()),
+            Err(_) => Err(OperationError::Rejected(
                 "the cluster's metadata catalog is full, so the backup cannot be recorded".into(),
             )),
         }

@@ -23,31 +23,31 @@ async fn ask(
     partition: PartitionId,
     kind: Kind,
 ) -> Result<BackupReply, OperationError> {
-    let refused = |why: String| {
-        OperationError::Refused(format!(
+    let fetch_error = |why: String| {
+        OperationError::Rejected(format!(
             "failed to fetch {partition} from {node}: {why}; try again, or use --endpoint to back up from another node"
         ))
     };
     let peer = router
         .members()
         .peer(node)
-        .ok_or_else(|| refused("the node is not a cluster member".into()))?;
+        .ok_or_else(|| fetch_error("the node is not a cluster member".into()))?;
     let body = BackupRequest { kind: Some(kind) }.encode_to_vec().into();
     let reply = peer
         .call(Class::Bulk, method::BACKUP, partition.0, body, ASK_TIMEOUT)
         .await
-        .map_err(|e| refused(e.to_string()))?;
-    let reply = BackupReply::decode(reply).map_err(|e| refused(e.to_string()))?;
-    if reply.refusal.is_empty() {
+        .map_err(|e| fetch_error(e.to_string()))?;
+    let reply = BackupReply::decode(reply).map_err(|e| fetch_error(e.to_string()))?;
+    if reply.error.is_empty() {
         Ok(reply)
     } else {
-        Err(OperationError::Refused(reply.refusal))
+        Err(OperationError::Rejected(reply.error))
     }
 }
 
 pub(super) fn leader(route: &Route) -> Result<NodeId, OperationError> {
     route.leader().ok_or_else(|| {
-        OperationError::Refused(format!(
+        OperationError::Rejected(format!(
             "{} currently has no leader; try again in a moment",
             route.partition()
         ))

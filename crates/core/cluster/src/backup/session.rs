@@ -112,7 +112,7 @@ impl Operator {
 }
 
 fn too_many() -> OperationError {
-    OperationError::Refused(format!(
+    OperationError::Rejected(format!(
         "other backups are already reading {SESSIONS_MAX} partitions, which is the limit; wait for them to finish, or use --endpoint to back up from another node"
     ))
 }
@@ -140,9 +140,9 @@ pub(super) async fn open_here(
         .blocking
         .run(verify)
         .await
-        .map_err(|e| OperationError::Refused(e.to_string()))?;
+        .map_err(|e| OperationError::Rejected(e.to_string()))?;
     state.map_err(|e| {
-        OperationError::Refused(format!(
+        OperationError::Rejected(format!(
             "the snapshot of {partition} failed verification: {e}; this is a bug in Levada"
         ))
     })?;
@@ -197,7 +197,7 @@ pub(super) async fn read_session(
     let router = &cluster.router;
     let group = router.route(partition).and_then(|route| route.group());
     let group = group.ok_or_else(|| {
-        OperationError::Refused(format!(
+        OperationError::Rejected(format!(
             "{} no longer has a replica of {partition}; try again",
             router.node()
         ))
@@ -221,7 +221,7 @@ pub(super) async fn read_session(
         let block = payloads
             .read(router, &group, *id)
             .await
-            .map_err(OperationError::Refused)?;
+            .map_err(OperationError::Rejected)?;
         bytes += block.encoded_len();
         chunk.blocks.push(block);
         if id.piece > 0 {

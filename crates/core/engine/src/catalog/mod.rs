@@ -107,9 +107,9 @@ impl Name {
     }
 
     /// Rejects components with a slash, which could give two queues the same key. Gateways already reject them.
-    fn check(components: [&str; 3]) -> Result<(), proto::CatalogRefusal> {
+    fn check(components: [&str; 3]) -> Result<(), proto::CatalogError> {
         if components.iter().any(|component| component.contains('/')) {
-            return Err(proto::CatalogRefusal::Unspecified);
+            return Err(proto::CatalogError::Unspecified);
         }
         Ok(())
     }
@@ -302,11 +302,12 @@ impl Catalog {
             Some(Kind::DropSubscription(c)) => self.drop_subscription(&c, effects).map(done),
             Some(Kind::AddPartitions(c)) => self.add_partitions(c, effects).map(done),
             Some(Kind::SetValues(c)) => self.set_values(format, c, effects).map(done),
-            None => Err(proto::CatalogRefusal::Unspecified),
+            None => Err(proto::CatalogError::Unspecified),
         };
         self.usage
             .replace(before, row.and_then(|id| self.footprint(id)));
-        let kind = result.unwrap_or_else(|why| proto::catalog_outcome::Kind::Refusal(why as i32));
+        let kind =
+            result.unwrap_or_else(|why| proto::catalog_outcome::Kind::CommandError(why as i32));
         proto::CatalogOutcome { kind: Some(kind) }
     }
 }

@@ -5,7 +5,7 @@ use levada_types::{QueueId, Timestamp, limits};
 use super::attributes::{is_in_force, redrive_policy};
 use super::{Catalog, Name, move_tasks};
 use crate::effects::Effects;
-use crate::proto::{self, CatalogRefusal as Refusal};
+use crate::proto::{self, CatalogError as CommandError};
 
 impl Catalog {
     /// Creates a queue, or returns the existing one if its attributes match.
@@ -14,7 +14,7 @@ impl Catalog {
         at: Timestamp,
         command: proto::CreateQueue,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, Refusal> {
+    ) -> Result<proto::QueueRow, CommandError> {
         Name::check([&command.account, &command.region, &command.name])?;
         let name = Name::new(&command.account, &command.region, &command.name);
         if let Some(row) = self.by_name.get(&name).and_then(|id| self.queues.get(id)) {
@@ -25,18 +25,18 @@ impl Catalog {
             return if same {
                 Ok(row.clone())
             } else {
-                Err(Refusal::ExistsWithOtherAttributes)
+                Err(CommandError::ExistsWithOtherAttributes)
             };
         }
         if command.tags.len() > limits::TAGS_MAX {
-            return Err(Refusal::TooManyTags);
+            return Err(CommandError::TooManyTags);
         }
         if let Some(deleted_at) = self.deleted.get(&name).copied() {
             let reuse_ms = command
                 .reuse_after_ms
                 .unwrap_or(limits::DELETED_NAME_REUSE_MS);
             if at.millis_since(deleted_at) < reuse_ms {
-                return Err(Refusal::DeletedRecently);
+                return Err(CommandError::DeletedRecently);
             }
             self.deleted.remove(&name);
             self.deleted_by_time.remove(&(deleted_at, name.clone()));
@@ -72,12 +72,15 @@ impl Catalog {
         at: Timestamp,
         queue: u64,
         effects: &mut Effects,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let row = self.queues.get(&queue);
         // A delivery queue is only removed together with its subscription.
         row.filter(|row| row.subscription == 0)
-            .ok_or(Refusal::NoSuchQueue)?;
-        let row = self.queues.remove(&queue).ok_or(Refusal::NoSuchQueue)?;
+            .ok_or(CommandError::NoSuchQueue)?;
+        let row = self
+            .queues
+            .remove(&queue)
+            .ok_or(CommandError::NoSuchQueue)?;
         let name = Name::of_row(&row);
         self.by_name.remove(&name);
         self.unindex_redrive(&row);
@@ -96,13 +99,13 @@ impl Catalog {
         at: Timestamp,
         command: proto::SetQueueAttributes,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, Refusal> {
+    ) -> Result<proto::QueueRow, CommandError> {
         let old = self
             .queues
             .get(&command.queue)
-            .ok_or(Refusal::NoSuchQueue)?;
+            .ok_or(CommandError::NoSuchQueue)?;
         if command.if_version != 0 && command.if_version != old.version {
-            return Err(Refusal::Changed);
+            return Err(CommandError::Changed);
         }
         let mut row = old.clone();
         for (name, value) in command.attributes {
@@ -132,18 +135,18 @@ impl Catalog {
         &mut self,
         command: proto::TagQueue,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, Refusal> {
+    ) -> Result<proto::QueueRow, CommandError> {
         let row = self
             .queues
             .get_mut(&command.queue)
-            .ok_or(Refusal::NoSuchQueue)?;
+            .ok_or(CommandError::NoSuchQueue)?;
         let added = command
             .tags
             .keys()
             .filter(|key| !row.tags.contains_key(*key))
             .count();
         if row.tags.len() + added > limits::TAGS_MAX {
-            return Err(Refusal::TooManyTags);
+            return Err(CommandError::TooManyTags);
         }
         row.tags.extend(command.tags);
         effects.catalog_queues.push(QueueId(row.queue));
@@ -155,11 +158,11 @@ impl Catalog {
         &mut self,
         command: proto::UntagQueue,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, Refusal> {
+    ) -> Result<proto::QueueRow, CommandError> {
         let row = self
             .queues
             .get_mut(&command.queue)
-            .ok_or(Refusal::NoSuchQueue)?;
+            .ok_or(CommandError::NoSuchQueue)?;
         for key in &command.keys {
             row.tags.remove(key);
         }
@@ -173,11 +176,14 @@ impl Catalog {
         at: Timestamp,
         queue: u64,
         effects: &mut Effects,
-    ) -> Result<proto::QueueRow, Refusal> {
-        let row = self.queues.get_mut(&queue).ok_or(Refusal::NoSuchQueue)?;
+    ) -> Result<proto::QueueRow, CommandError> {
+        let row = self
+            .queues
+            .get_mut(&queue)
+            .ok_or(CommandError::NoSuchQueue)?;
         let last = Timestamp::from_millis(row.purged_at);
         if row.purged_at != 0 && at.millis_since(last) < limits::PURGE_INTERVAL_MS {
-            return Err(Refusal::PurgeInProgress);
+            return Err(CommandError::PurgeInProgress);
         }
         row.purged_at = at.as_millis();
         effects.catalog_queues.push(QueueId(queue));

@@ -3,7 +3,7 @@
 use levada_types::NodeId;
 
 use super::*;
-use crate::proto::{CatalogRefusal as Refusal, MoveTaskStatus as Status, catalog::Kind};
+use crate::proto::{CatalogError as CommandError, MoveTaskStatus as Status, catalog::Kind};
 use crate::snapshot::Rows;
 
 /// A catalog, a clock, and the effects of the last command.
@@ -25,18 +25,22 @@ impl Bench {
             .unwrap()
     }
 
-    fn row(&mut self, kind: Kind) -> Result<proto::QueueRow, Refusal> {
+    fn row(&mut self, kind: Kind) -> Result<proto::QueueRow, CommandError> {
         match self.apply(kind) {
             proto::catalog_outcome::Kind::Queue(row) => Ok(row),
-            proto::catalog_outcome::Kind::Refusal(why) => Err(Refusal::try_from(why).unwrap()),
+            proto::catalog_outcome::Kind::CommandError(why) => {
+                Err(CommandError::try_from(why).unwrap())
+            }
             other => panic!("{other:?}"),
         }
     }
 
-    fn task(&mut self, kind: Kind) -> Result<proto::MoveTaskRow, Refusal> {
+    fn task(&mut self, kind: Kind) -> Result<proto::MoveTaskRow, CommandError> {
         match self.apply(kind) {
             proto::catalog_outcome::Kind::MoveTask(row) => Ok(row),
-            proto::catalog_outcome::Kind::Refusal(why) => Err(Refusal::try_from(why).unwrap()),
+            proto::catalog_outcome::Kind::CommandError(why) => {
+                Err(CommandError::try_from(why).unwrap())
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -45,7 +49,7 @@ impl Bench {
         &mut self,
         name: &str,
         attributes: &[(&str, &str)],
-    ) -> Result<proto::QueueRow, Refusal> {
+    ) -> Result<proto::QueueRow, CommandError> {
         self.row(Kind::CreateQueue(proto::CreateQueue {
             account: "000000000000".into(),
             region: "us-east-1".into(),
@@ -62,7 +66,7 @@ impl Bench {
         queue: u64,
         attributes: &[(&str, &str)],
         if_version: u64,
-    ) -> Result<proto::QueueRow, Refusal> {
+    ) -> Result<proto::QueueRow, CommandError> {
         let attributes = text(attributes);
         self.row(Kind::SetQueueAttributes(proto::SetQueueAttributes {
             queue,
@@ -76,7 +80,7 @@ impl Bench {
         assert_eq!(outcome, proto::catalog_outcome::Kind::Done(proto::Done {}));
     }
 
-    fn start(&mut self, source: u64, destination: u64) -> Result<proto::MoveTaskRow, Refusal> {
+    fn start(&mut self, source: u64, destination: u64) -> Result<proto::MoveTaskRow, CommandError> {
         let command = proto::StartMoveTask {
             source,
             destination,
@@ -85,7 +89,10 @@ impl Bench {
         self.task(Kind::StartMoveTask(command))
     }
 
-    fn update(&mut self, command: proto::UpdateMoveTask) -> Result<proto::MoveTaskRow, Refusal> {
+    fn update(
+        &mut self,
+        command: proto::UpdateMoveTask,
+    ) -> Result<proto::MoveTaskRow, CommandError> {
         self.task(Kind::UpdateMoveTask(command))
     }
 
@@ -131,7 +138,7 @@ fn create_queue_is_idempotent() {
     assert_eq!(bench.create("a", &[]), Ok(row));
     assert_eq!(
         bench.create("a", &[("DelaySeconds", "0")]),
-        Err(Refusal::ExistsWithOtherAttributes)
+        Err(CommandError::ExistsWithOtherAttributes)
     );
     assert_eq!(bench.catalog.next_queue_id(), QueueId(2));
 }
@@ -151,7 +158,7 @@ fn deleted_name_is_reserved_for_a_minute() {
     );
     assert_eq!(bench.catalog.queue_by_name(name.0, name.1, name.2), None);
     bench.at_ms = 60_999;
-    assert_eq!(bench.create("a", &[]), Err(Refusal::DeletedRecently));
+    assert_eq!(bench.create("a", &[]), Err(CommandError::DeletedRecently));
     assert_eq!(bench.restored(), bench.catalog);
     bench.at_ms = 61_000;
     assert_eq!(
@@ -190,7 +197,7 @@ fn attributes_are_stored_verbatim_and_empty_value_removes_one() {
     assert_eq!((row.version, row.modified_at, row.created_at), (2, 9, 0));
     assert_eq!(
         bench.set(1, &[("DelaySeconds", "1")], 1),
-        Err(Refusal::Changed)
+        Err(CommandError::Changed)
     );
     bench.at_ms = 10;
     assert_eq!(
@@ -198,7 +205,7 @@ fn attributes_are_stored_verbatim_and_empty_value_removes_one() {
         Ok(row)
     );
     assert!(bench.effects.catalog_queues.is_empty(), "nothing changed");
-    assert_eq!(bench.set(7, &[], 0), Err(Refusal::NoSuchQueue));
+    assert_eq!(bench.set(7, &[], 0), Err(CommandError::NoSuchQueue));
 }
 
 #[test]
@@ -220,7 +227,7 @@ fn tagging_beyond_50_tags_is_rejected() {
             tags: text(&[(key, "w")]),
         })
     };
-    assert_eq!(bench.row(more("k50")), Err(Refusal::TooManyTags));
+    assert_eq!(bench.row(more("k50")), Err(CommandError::TooManyTags));
     assert_eq!(bench.row(more("k7")).unwrap().tags["k7"], "w");
     let keys = vec!["k7".into(), "nothing".into()];
     let row = bench
@@ -239,7 +246,7 @@ fn second_purge_within_a_minute_is_rejected() {
     let purge = || Kind::NotePurge(proto::NotePurge { queue: 1 });
     assert_eq!(bench.row(purge()).unwrap().purged_at, 5);
     bench.at_ms = 60_004;
-    assert_eq!(bench.row(purge()), Err(Refusal::PurgeInProgress));
+    assert_eq!(bench.row(purge()), Err(CommandError::PurgeInProgress));
     bench.at_ms = 60_005;
     assert_eq!(bench.row(purge()).unwrap().purged_at, 60_005);
 }
@@ -316,10 +323,10 @@ fn dead_letter_sources_track_policy_changes_and_target_deletion() {
 fn a_move_task_ends_when_each_partition_has_finished() {
     let mut bench = Bench::default();
     bench.create("dead", &[]).unwrap();
-    assert_eq!(bench.start(9, 0), Err(Refusal::NoSuchQueue));
-    assert_eq!(bench.start(1, 9), Err(Refusal::NoSuchQueue));
+    assert_eq!(bench.start(9, 0), Err(CommandError::NoSuchQueue));
+    assert_eq!(bench.start(1, 9), Err(CommandError::NoSuchQueue));
     let task = bench.start(1, 0).unwrap().task;
-    assert_eq!(bench.start(1, 0), Err(Refusal::TaskActive));
+    assert_eq!(bench.start(1, 0), Err(CommandError::TaskActive));
     bench.update(report(task, 1, 5, false)).unwrap();
     bench.update(report(task, 2, 4, true)).unwrap();
     bench.update(report(task, 2, 4, true)).unwrap();
@@ -343,7 +350,7 @@ fn a_cancelled_task_waits_for_its_runners() {
         ..Default::default()
     };
     assert_eq!(bench.update(cancel()).unwrap().status(), Status::Cancelling);
-    assert_eq!(bench.update(cancel()), Err(Refusal::TaskNotRunning));
+    assert_eq!(bench.update(cancel()), Err(CommandError::TaskNotRunning));
     bench.update(report(task, 1, 1, true)).unwrap();
     let row = bench.update(report(task, 2, 1, true)).unwrap();
     assert_eq!((row.status(), row.moved), (Status::Cancelled, 2));
@@ -352,7 +359,7 @@ fn a_cancelled_task_waits_for_its_runners() {
             task: 9,
             ..cancel()
         }),
-        Err(Refusal::NoSuchTask)
+        Err(CommandError::NoSuchTask)
     );
 }
 

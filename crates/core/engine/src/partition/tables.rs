@@ -78,7 +78,7 @@ impl Partition {
                     results.push(change.result());
                     changes.push((QueueId(write.table), change));
                 }
-                Err(refused) => results.push(refused),
+                Err(error) => results.push(error),
             }
         }
         if changes.len() < c.writes.len() {

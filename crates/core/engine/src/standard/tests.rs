@@ -327,14 +327,14 @@ fn delivery_stops_at_unknown_queue_and_skips_dropped_queue() {
         items,
         ..Deliver::default()
     });
-    let refused = Misconfigured {
+    let rejected = Misconfigured {
         queue: DLQ.0,
         have_version: 0,
         dropped: false,
     };
     assert_eq!(
         rig.run(deliver.clone()),
-        outcome::Kind::Misconfigured(refused)
+        outcome::Kind::Misconfigured(rejected)
     );
     assert_eq!(rig.counts(), (1, 0, 0));
     rig.run(command::Kind::DropQueue(DropQueue { queue: DLQ.0 }));
@@ -398,12 +398,12 @@ fn dropping_a_queue_clears_its_outbox_and_rejects_late_configuration() {
     let late = rig.run(command::Kind::ConfigureQueue(ConfigureQueue {
         config: Some(config(Q)),
     }));
-    let refused = Misconfigured {
+    let rejected = Misconfigured {
         queue: Q.0,
         have_version: 0,
         dropped: true,
     };
-    assert_eq!(late, outcome::Kind::Misconfigured(refused));
+    assert_eq!(late, outcome::Kind::Misconfigured(rejected));
     assert!(rig.p.was_dropped(Q));
 }
 
@@ -445,14 +445,14 @@ fn send_with_newer_config_version_returns_misconfigured() {
         config_version: 2,
         messages: vec![message("", None)],
     };
-    let refused = Misconfigured {
+    let rejected = Misconfigured {
         queue: Q.0,
         have_version: 1,
         dropped: false,
     };
     assert_eq!(
         rig.run(command::Kind::Send(send)),
-        outcome::Kind::Misconfigured(refused)
+        outcome::Kind::Misconfigured(rejected)
     );
     rig.configure(QueueConfig {
         version: 1,

@@ -105,9 +105,9 @@ impl Change {
 }
 
 /// The result of a rejected write.
-type Refused = WriteResult;
+type WriteError = WriteResult;
 
-fn refused(status: WriteStatus, detail: &str) -> Refused {
+fn write_error(status: WriteStatus, detail: &str) -> WriteError {
     WriteResult {
         status: status as i32,
         detail: detail.to_owned(),
@@ -115,9 +115,9 @@ fn refused(status: WriteStatus, detail: &str) -> Refused {
     }
 }
 
-impl From<WriteStatus> for Refused {
+impl From<WriteStatus> for WriteError {
     fn from(status: WriteStatus) -> Self {
-        refused(status, "")
+        write_error(status, "")
     }
 }
 
@@ -195,8 +195,8 @@ impl Table {
     }
 
     /// Evaluates a write against the row's current state.
-    pub(crate) fn evaluate(&self, write: &ItemWrite) -> Result<Change, Refused> {
-        let malformed = |_| Refused::from(WriteStatus::Malformed);
+    pub(crate) fn evaluate(&self, write: &ItemWrite) -> Result<Change, WriteError> {
+        let malformed = |_| WriteError::from(WriteStatus::Malformed);
         let key = decode_item(&write.key).map_err(|_| malformed(()))?;
         let row_key = key::of_item(&self.schema(), &key).ok_or(malformed(()))?;
         let stored = self.rows.get(&*row_key);
@@ -208,7 +208,7 @@ impl Table {
             let item = stored.filter(|_| write.item_on_failure);
             return Err(WriteResult {
                 item: item.map(|row| row.item.clone()).unwrap_or_default(),
-                ..Refused::from(WriteStatus::ConditionFailed)
+                ..WriteError::from(WriteStatus::ConditionFailed)
             });
         }
         let after = match write.action.as_ref().ok_or(malformed(()))? {
@@ -236,7 +236,7 @@ impl Table {
     }
 
     /// Whether an item is valid as the row with this key.
-    fn check(&self, row_key: &[u8], item: &Item) -> Result<(), Refused> {
+    fn check(&self, row_key: &[u8], item: &Item) -> Result<(), WriteError> {
         if key::of_item(&self.schema(), item).as_deref() != Some(row_key) {
             return Err(WriteStatus::KeyChanged.into());
         }
@@ -244,7 +244,7 @@ impl Table {
             return Err(WriteStatus::ItemTooLarge.into());
         }
         if let Some((name, _)) = item.iter().find(|(_, value)| !value.is_shallow()) {
-            return Err(refused(WriteStatus::TooDeep, name));
+            return Err(write_error(WriteStatus::TooDeep, name));
         }
         for index in &self.config.indexes {
             let Some(schema) = &index.key else { continue };
@@ -254,18 +254,18 @@ impl Table {
                     continue;
                 };
                 let bytes = key::bytes_of(attribute, value).ok_or_else(|| {
-                    refused(
+                    write_error(
                         WriteStatus::IndexKeyType,
                         &index_detail(index, &attribute.name),
                     )
                 })?;
                 if bytes.is_empty() {
                     let detail = index_detail(index, &attribute.name);
-                    return Err(refused(WriteStatus::IndexKeyEmpty, &detail));
+                    return Err(write_error(WriteStatus::IndexKeyEmpty, &detail));
                 }
                 if bytes.len() > bytes_max {
                     let detail = index_detail(index, &attribute.name);
-                    return Err(refused(WriteStatus::IndexKeyTooLarge, &detail));
+                    return Err(write_error(WriteStatus::IndexKeyTooLarge, &detail));
                 }
             }
         }

@@ -363,8 +363,8 @@ mod tests {
         let after = apply(&set("l[9]", vec![value(&s("v"))]), &item()).unwrap();
         assert_eq!(find(&after, &path("l[3]")), Some(&s("v")));
         for at in ["no.x", "s.x", "m[0]", "l.x"] {
-            let refused = apply(&set(at, vec![value(&s("v"))]), &item());
-            assert_eq!(refused, Err(WriteStatus::NoSuchPath), "{at}");
+            let rejected = apply(&set(at, vec![value(&s("v"))]), &item());
+            assert_eq!(rejected, Err(WriteStatus::NoSuchPath), "{at}");
         }
     }
 

@@ -257,10 +257,10 @@ impl World {
             version: self.version - 1,
             ..publish.clone()
         };
-        let outcome::Kind::Publish(refused) = self.source(command::Kind::Publish(stale)) else {
+        let outcome::Kind::Publish(rejected) = self.source(command::Kind::Publish(stale)) else {
             panic!("not published");
         };
-        assert_eq!(refused.status(), proto::PublishStatus::Stale);
+        assert_eq!(rejected.status(), proto::PublishStatus::Stale);
         let outcome::Kind::Publish(done) = self.source(command::Kind::Publish(publish)) else {
             panic!("not published");
         };

@@ -3,8 +3,8 @@
 use crate::support::Node;
 use levada_engine::Catalog;
 use levada_engine::proto::{
-    self, CatalogRefusal as Refusal, SubscriptionRow, TopicRow, catalog, catalog_outcome, command,
-    outcome,
+    self, CatalogError as CommandError, SubscriptionRow, TopicRow, catalog, catalog_outcome,
+    command, outcome,
 };
 use levada_types::{PartitionId, Timestamp};
 use proptest::prelude::*;
@@ -70,7 +70,7 @@ struct World {
     tokens: u64,
 }
 
-type Answer = Result<catalog_outcome::Kind, Refusal>;
+type Answer = Result<catalog_outcome::Kind, CommandError>;
 
 impl World {
     fn new() -> Self {
@@ -92,7 +92,9 @@ impl World {
             panic!("not the catalog");
         };
         match outcome.kind.expect("an outcome") {
-            catalog_outcome::Kind::Refusal(why) => Err(Refusal::try_from(why).expect("an error")),
+            catalog_outcome::Kind::CommandError(why) => {
+                Err(CommandError::try_from(why).expect("an error"))
+            }
             kind => Ok(kind),
         }
     }
@@ -149,7 +151,7 @@ impl World {
         };
         let answer = self.apply(catalog::Kind::SetTopic(set));
         if is_taken {
-            assert_eq!(answer, Err(Refusal::TopicExists));
+            assert_eq!(answer, Err(CommandError::TopicExists));
             return;
         }
         let row = TopicRow {
@@ -189,7 +191,7 @@ impl World {
         };
         let answer = self.apply(catalog::Kind::SetTopic(set));
         if is_stale {
-            assert_eq!(answer, Err(Refusal::Changed));
+            assert_eq!(answer, Err(CommandError::Changed));
             return;
         }
         row.name = old.name;
@@ -242,7 +244,7 @@ impl World {
         };
         let answer = self.apply(catalog::Kind::SetSubscription(set));
         let Some(index) = self.topics.iter().position(|row| row.topic == topic) else {
-            assert_eq!(answer, Err(Refusal::NoSuchTopic));
+            assert_eq!(answer, Err(CommandError::NoSuchTopic));
             return;
         };
         let alike = |old: &&SubscriptionRow| old.topic == topic && old.endpoint == row.endpoint;
@@ -288,7 +290,7 @@ impl World {
         };
         let answer = self.apply(catalog::Kind::SetSubscription(set));
         if is_stale {
-            assert_eq!(answer, Err(Refusal::Changed));
+            assert_eq!(answer, Err(CommandError::Changed));
             return;
         }
         row.endpoint = old.endpoint;
@@ -311,7 +313,7 @@ impl World {
         };
         let answer = self.apply(catalog::Kind::DropSubscription(drop));
         if is_stale {
-            assert_eq!(answer, Err(Refusal::Changed));
+            assert_eq!(answer, Err(CommandError::Changed));
             return;
         }
         assert!(answer.is_ok());

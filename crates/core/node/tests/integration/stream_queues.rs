@@ -8,7 +8,7 @@ use levada_broker::{
     Broker, Change, Letters, Put, ReceiveOptions, Resharding, Stream, StreamQueue, StreamReceipt,
     StreamRecord,
 };
-use levada_engine::proto::{CatalogRefusal, DeleteResult, StreamQueueRow, StreamRow, StreamStatus};
+use levada_engine::proto::{CatalogError, DeleteResult, StreamQueueRow, StreamRow, StreamStatus};
 use levada_node::{Node, NodeOptions};
 use levada_types::{AccountId, Region};
 
@@ -52,8 +52,8 @@ async fn change<C: Future<Output = Change<Arc<Stream>>>>(
     loop {
         match to(settled(broker).await).await.expect("a leader") {
             Ok(_) => return,
-            Err(CatalogRefusal::Changed) => {}
-            Err(refusal) => panic!("{refusal:?}"),
+            Err(CatalogError::Changed) => {}
+            Err(error) => panic!("{error:?}"),
         }
     }
 }

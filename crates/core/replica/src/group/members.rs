@@ -64,7 +64,7 @@ impl Group {
         self.raft
             .add_learner(new.0, node, false)
             .await
-            .map_err(change_refused)?;
+            .map_err(membership_change_error)?;
         let target = self.status().last_log_index;
         let matched = |m: &openraft::RaftMetrics<TypeConfig>| {
             let log = m.replication.as_ref().and_then(|r| r.get(&new.0));
@@ -94,7 +94,7 @@ impl Group {
                     self.raft
                         .change_membership(ChangeMembers::RemoveNodes(nodes), false)
                         .await
-                        .map_err(change_refused)?;
+                        .map_err(membership_change_error)?;
                     return Err(ProposeError::Stalled);
                 }
             }
@@ -118,7 +118,7 @@ impl Group {
         self.raft
             .change_membership(ChangeMembers::ReplaceAllVoters(voters), others_learn)
             .await
-            .map_err(change_refused)?;
+            .map_err(membership_change_error)?;
         Ok(())
     }
 
@@ -133,7 +133,7 @@ impl Group {
         self.raft
             .change_membership(ChangeMembers::SetNodes(nodes.collect()), true)
             .await
-            .map_err(change_refused)?;
+            .map_err(membership_change_error)?;
         Ok(())
     }
 
@@ -144,12 +144,14 @@ impl Group {
         self.raft
             .change_membership(ChangeMembers::RemoveNodes(nodes), false)
             .await
-            .map_err(change_refused)?;
+            .map_err(membership_change_error)?;
         Ok(())
     }
 }
 
-fn change_refused(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {
+fn membership_change_error(
+    error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
+) -> ProposeError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => {
             ProposeError::NotLeader(to.leader_id.map(NodeId))

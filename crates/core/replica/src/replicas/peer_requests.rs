@@ -16,7 +16,7 @@ use super::Replicas;
 use crate::config::TypeConfig;
 use crate::group::{Group, ProposeError};
 use crate::log_store::GroupLog;
-use crate::network::{self, method, refusal};
+use crate::network::{self, error_code, method};
 use crate::receive_limit::ReceiveLimit;
 use crate::{codec, proto};
 
@@ -35,7 +35,7 @@ impl Replicas {
     fn expect_group(&self, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
         self.group(partition).ok_or_else(|| {
             RemoteError::new(
-                refusal::NO_SUCH_PARTITION,
+                error_code::NO_SUCH_PARTITION,
                 format!("this node has no replica of {partition} yet"),
             )
         })
@@ -49,7 +49,7 @@ impl Replicas {
             "this is node {}, not node {to}, which previously had this address",
             self.node.0
         );
-        Err(RemoteError::new(refusal::NOT_FOR_THIS_NODE, message))
+        Err(RemoteError::new(error_code::NOT_FOR_THIS_NODE, message))
     }
 
     /// Handles one call from a peer.
@@ -70,7 +70,7 @@ impl Replicas {
             method::SNAPSHOT_BEGIN | method::SNAPSHOT_CHUNK
                 if self.receive_limit.space_limit().rejects(partition, true) =>
             {
-                Err(RemoteError::new(refusal::DISK_FULL, "the disk is full"))
+                Err(RemoteError::new(error_code::DISK_FULL, "the disk is full"))
             }
             method::SNAPSHOT_BEGIN => {
                 let begin: proto::SnapshotBegin =
@@ -101,7 +101,7 @@ impl Replicas {
                 Ok(proto::SnapshotReply { vote }.encode_to_vec().into())
             }
             other => Err(RemoteError::new(
-                refusal::MALFORMED,
+                error_code::MALFORMED,
                 format!("unknown RPC method: {other}"),
             )),
         }
@@ -153,8 +153,8 @@ impl Replicas {
             None => group.read_index().await,
         };
         let index = index.map_err(|error| match error {
-            ProposeError::Stopped(why) => RemoteError::new(refusal::STOPPED, why),
-            other => RemoteError::new(refusal::NOT_LEADER, other.to_string()),
+            ProposeError::Stopped(why) => RemoteError::new(error_code::STOPPED, why),
+            other => RemoteError::new(error_code::NOT_LEADER, other.to_string()),
         })?;
         let has_committed = match request.committed.as_ref().map(codec::log_id_from) {
             Some(id) => GroupLog::new(group.id(), self.log.clone()).contains(&id),
@@ -178,7 +178,7 @@ impl Replicas {
                 "this node cannot vote until its replica of {} has been restored",
                 group.id()
             );
-            return Err(RemoteError::new(refusal::NO_SUCH_PARTITION, message));
+            return Err(RemoteError::new(error_code::NO_SUCH_PARTITION, message));
         }
         let mut rpc = VoteRequest::<TypeConfig>::new(
             codec::required_vote(request.vote).map_err(malformed)?,
@@ -263,18 +263,18 @@ async fn transfer(group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
             accepted: true,
             reason: String::new(),
         },
-        Err(refused) => proto::TransferReply {
+        Err(rejection) => proto::TransferReply {
             accepted: false,
-            reason: refused.to_string(),
+            reason: rejection.to_string(),
         },
     };
     Ok(reply.encode_to_vec().into())
 }
 
 fn malformed(error: io::Error) -> RemoteError {
-    RemoteError::new(refusal::MALFORMED, error.to_string())
+    RemoteError::new(error_code::MALFORMED, error.to_string())
 }
 
 fn stopped(error: impl std::fmt::Display) -> RemoteError {
-    RemoteError::new(refusal::STOPPED, error.to_string())
+    RemoteError::new(error_code::STOPPED, error.to_string())
 }

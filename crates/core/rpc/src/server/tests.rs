@@ -137,9 +137,9 @@ async fn link_with_missing_or_invalid_metadata_is_rejected() {
         ),
     ];
     for (metadata, words) in cases {
-        let refused = Raw::open(addr, metadata).await.err().expect("rejected");
+        let error = Raw::open(addr, metadata).await.err().expect("rejected");
         assert_eq!(
-            (refused.code(), refused.message()),
+            (error.code(), error.message()),
             (Code::InvalidArgument, words)
         );
     }

@@ -55,13 +55,13 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
 
     let bytes = BODY_BYTES_MAX + 1;
     let larger = Bytes::from(vec![5; bytes]);
-    let refused = peer
+    let error = peer
         .call(Class::Bulk, ECHO, 0, larger.clone(), PATIENCE)
         .await
         .expect_err("too large");
-    assert_eq!(refused, CallError::TooLarge { bytes });
+    assert_eq!(error, CallError::TooLarge { bytes });
     let words = "the RPC request body (16777217 bytes) exceeds the limit of 16777216 bytes";
-    assert_eq!(refused.to_string(), words);
+    assert_eq!(error.to_string(), words);
 
     let size = u32::try_from(bytes).expect("fits");
     let answer = peer.call(Class::Bulk, GROW, size, Bytes::new(), PATIENCE);
@@ -73,8 +73,8 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
         .open(Class::Bulk, STREAM_ECHO, 0)
         .await
         .expect("opened");
-    let refused = sender.send(larger).await;
-    assert_eq!(refused, Err(levada_rpc::Closed::TooLarge { bytes }));
+    let error = sender.send(larger).await;
+    assert_eq!(error, Err(levada_rpc::Closed::TooLarge { bytes }));
     // The stream remains usable.
     sender
         .send(Bytes::from_static(b"small"))

@@ -9,7 +9,7 @@ use levada_rpc::{CallError, Class, Closed, PeerState};
 use tokio::net::TcpListener;
 
 /// Returns an address on which nothing listens.
-async fn refusing() -> SocketAddr {
+async fn closed_port() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
     listener.local_addr().expect("addr")
 }
@@ -56,7 +56,7 @@ async fn peer_reconnects_after_server_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_call_to_closed_port_returns_unreachable() {
-    let peer = peers().get(&refusing().await.to_string());
+    let peer = peers().get(&closed_port().await.to_string());
     let answer = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
     assert_eq!(answer.await, Err(CallError::Unreachable { sent: false }));
     assert_eq!(*peer.state().borrow(), PeerState::Refused);

@@ -167,23 +167,23 @@ fn master_key_rotation_rewraps_the_data_key() {
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(Some(&keys(1, None))).unwrap();
     fill(&data);
-    let refused = |data: &mut DataDir, keys: Option<&MasterKeys>| match data.unlock(keys) {
+    let expect_error = |data: &mut DataDir, keys: Option<&MasterKeys>| match data.unlock(keys) {
         Err(DataDirError::Locked { source, .. }) => source,
         other => panic!("{other:?}"),
     };
     assert!(matches!(
-        refused(&mut data, None),
+        expect_error(&mut data, None),
         MasterKeyError::Missing(_)
     ));
     assert!(matches!(
-        refused(&mut data, Some(&keys(2, None))),
+        expect_error(&mut data, Some(&keys(2, None))),
         MasterKeyError::Other { .. }
     ));
     data.unlock(Some(&keys(2, Some(1)))).unwrap();
     drop(data);
     let mut data = DataDir::open(dir.path()).unwrap();
     assert!(matches!(
-        refused(&mut data, Some(&keys(1, None))),
+        expect_error(&mut data, Some(&keys(1, None))),
         MasterKeyError::Other { .. }
     ));
     data.unlock(Some(&keys(2, None))).unwrap();

@@ -71,11 +71,11 @@ fn cluster_id_is_persisted_and_cannot_change() {
 fn newer_damaged_or_foreign_directory_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join(NODE_FILE);
-    let refused = |text: &str| {
+    let expect_error = |text: &str| {
         std::fs::write(&file, text).unwrap();
         DataDir::open(dir.path()).unwrap_err()
     };
-    let newer = refused(r#"{"format_version": 9, "something": "else"}"#);
+    let newer = expect_error(r#"{"format_version": 9, "something": "else"}"#);
     assert!(matches!(newer, DataDirError::TooNew { found: 9, .. }));
     assert!(newer.to_string().contains("or a newer one"), "{newer}");
     for garbage in [
@@ -84,7 +84,7 @@ fn newer_damaged_or_foreign_directory_is_rejected() {
         "{}",
         r#"{"format_version":1,"node_id":0,"cluster_id":null}"#,
     ] {
-        let error = refused(garbage);
+        let error = expect_error(garbage);
         assert!(
             matches!(error, DataDirError::Damaged { .. }),
             "{garbage:?}: {error}"

@@ -328,14 +328,14 @@ fn flipped_bit_is_never_returned_as_data() {
         .collect();
     files.sort();
     assert!(files.len() > 2);
-    let (mut refused, mut shorter) = (0, 0);
+    let (mut rejected, mut shorter) = (0, 0);
     for n in 0..90_u64 {
         let file = &files[n as usize % files.len()];
         let good = std::fs::read(file).unwrap();
         let bit = n.wrapping_mul(0x9E37_79B9_7F4A_7C15) % (good.len() as u64 * 8);
         flip_bit(file, bit).unwrap();
         match LogStore::open(&path, options()) {
-            Err(LogOpenError::Damaged { .. }) => refused += 1,
+            Err(LogOpenError::Damaged { .. }) => rejected += 1,
             Err(e) => panic!("bit {bit}: {e}"),
             // A log that can be opened can be read completely.
             Ok(log) => {
@@ -353,5 +353,5 @@ fn flipped_bit_is_never_returned_as_data() {
         std::fs::write(file, good).unwrap();
     }
     // Only corruption in the last batch can be mistaken for a torn tail.
-    assert!(refused > 80, "{refused} rejected, {shorter} shorter");
+    assert!(rejected > 80, "{rejected} rejected, {shorter} shorter");
 }

@@ -497,7 +497,7 @@ impl LogStore {
                 .wait(front)
                 .unwrap_or_else(PoisonError::into_inner);
         }
-        let refused = if shared.dead.load(Ordering::Acquire) {
+        let error = if shared.dead.load(Ordering::Acquire) {
             Shared::dead_error()
         } else {
             let seq = front.next_seq;
@@ -526,7 +526,7 @@ impl LogStore {
         };
         drop(front);
         if let Some(done) = done {
-            done(Err(refused));
+            done(Err(error));
         }
     }
 }

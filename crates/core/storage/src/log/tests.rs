@@ -242,22 +242,22 @@ fn append_with_gap_or_below_floor_is_rejected() {
     let log = open(dir.path());
     append(&log, P0, 5..8, 10);
     log.purge_through(P0, 5);
-    let refused = |entries| {
+    let expect_error = |entries| {
         let error = wait(|done| log.append(P0, entries, done)).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
         error.to_string()
     };
     assert_eq!(
-        refused(entries(9..10, 1)),
+        expect_error(entries(9..10, 1)),
         "Raft log entry 9 would leave a gap after entry 7"
     );
     assert_eq!(
-        refused(entries(5..6, 1)),
+        expect_error(entries(5..6, 1)),
         "Raft log entry 5 precedes the first retained entry, 6"
     );
     let gap = vec![entry(8, 1), entry(10, 1)];
     assert_eq!(
-        refused(gap),
+        expect_error(gap),
         "Raft log entries are not consecutive at index 9"
     );
     assert_eq!(log.bounds(P0), Some((6, 7)));

@@ -39,14 +39,14 @@ pub enum PolicyKind {
 
 /// The reason that a request is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Denial {
     /// The type of policy responsible.
     pub kind: PolicyKind,
     /// Whether this is an explicit deny rather than an implicit one.
     pub is_explicit: bool,
 }
 
-impl Refusal {
+impl Denial {
     /// No resource policy grants access: the resource belongs to another account, or does not exist.
     pub const NOT_OPENED: Self = Self::not_allowed(PolicyKind::Resource);
 
@@ -85,7 +85,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Denial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.words("requested").trim_start())
     }
@@ -96,7 +96,7 @@ impl Policies<'_> {
     ///
     /// # Errors
     /// Returns the first denial in AWS's evaluation order.
-    pub fn authorize(&self, request: &Request<'_>) -> Result<(), Refusal> {
+    pub fn authorize(&self, request: &Request<'_>) -> Result<(), Denial> {
         let of = |policies: &[Arc<Policy>]| together(policies, request);
         let identity = of(self.identity);
         let boundary = self.boundary.map(|policy| policy.evaluate(request).outcome);
@@ -109,12 +109,12 @@ impl Policies<'_> {
             (PolicyKind::Session, session),
         ] {
             if outcome == Some(Outcome::Deny) {
-                return Err(Refusal::denied(kind));
+                return Err(Denial::denied(kind));
             }
         }
         let opens = resource == Some(Outcome::Allow);
         if self.is_foreign && !opens {
-            return Err(Refusal::not_allowed(PolicyKind::Resource));
+            return Err(Denial::not_allowed(PolicyKind::Resource));
         }
         if self.is_root {
             return Ok(());
@@ -131,7 +131,7 @@ impl Policies<'_> {
             (PolicyKind::Session, session),
         ] {
             if outcome.is_some_and(|outcome| outcome != Outcome::Allow) {
-                return Err(Refusal::not_allowed(kind));
+                return Err(Denial::not_allowed(kind));
             }
         }
         Ok(())

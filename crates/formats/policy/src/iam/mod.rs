@@ -21,7 +21,7 @@ mod principal;
 mod public;
 mod request;
 
-pub use authorize::{Policies, PolicyKind, Refusal};
+pub use authorize::{Denial, Policies, PolicyKind};
 use condition::Condition;
 pub use cost::EVALUATION_COST_MAX;
 pub use decision::{Considered, Decision, Mismatch, Outcome};

@@ -67,7 +67,7 @@ struct StringVisitor {
 
 impl StringVisitor {
     /// The error for a wrong type. It names the token type in JSON, and the value in CBOR.
-    fn refusal<E: Error>(&self, token: &str, value: impl fmt::Display) -> E {
+    fn type_error<E: Error>(&self, token: &str, value: impl fmt::Display) -> E {
         if self.in_json {
             E::custom(format_args!("{token} can not be converted to a String"))
         } else {
@@ -96,16 +96,16 @@ impl<'de> Visitor<'de> for StringVisitor {
         Ok(None)
     }
     fn visit_bool<E: Error>(self, v: bool) -> Result<Self::Value, E> {
-        Err(self.refusal(if v { "TRUE_VALUE" } else { "FALSE_VALUE" }, v))
+        Err(self.type_error(if v { "TRUE_VALUE" } else { "FALSE_VALUE" }, v))
     }
     fn visit_i64<E: Error>(self, v: i64) -> Result<Self::Value, E> {
-        Err(self.refusal("NUMBER_VALUE", v))
+        Err(self.type_error("NUMBER_VALUE", v))
     }
     fn visit_u64<E: Error>(self, v: u64) -> Result<Self::Value, E> {
-        Err(self.refusal("NUMBER_VALUE", v))
+        Err(self.type_error("NUMBER_VALUE", v))
     }
     fn visit_f64<E: Error>(self, v: f64) -> Result<Self::Value, E> {
-        Err(self.refusal("DECIMAL_VALUE", v))
+        Err(self.type_error("DECIMAL_VALUE", v))
     }
     fn visit_seq<A: SeqAccess<'de>>(self, _: A) -> Result<Self::Value, A::Error> {
         Err(A::Error::custom(json::LIST_FOUND))

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_identity::{Actor, Principal};
-use levada_policy::iam::{self, ConditionKey, Outcome, PolicyKind, Refusal};
+use levada_policy::iam::{self, ConditionKey, Denial, Outcome, PolicyKind};
 use levada_types::AccountId;
 use levada_types::clock::Clock;
 use levada_wire::AwsError;
@@ -95,7 +95,7 @@ impl Access {
         caller: &Caller,
         policy: Option<&str>,
         asked: AccessRequest<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Denial> {
         if self.is_free(caller, asked.owner, policy) {
             return Ok(());
         }
@@ -118,13 +118,13 @@ impl Access {
         policy: Option<&iam::Policy>,
         asked: AccessRequest<'_>,
         request: &iam::Request<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Denial> {
         let as_root = || {
             let outcome = policy.map(|policy| policy.evaluate(request).outcome);
             match outcome.unwrap_or(Outcome::NoMatch) {
                 Outcome::Allow => Ok(()),
                 _ if asked.owner == caller.account => Ok(()),
-                outcome => Err(Refusal {
+                outcome => Err(Denial {
                     kind: PolicyKind::Resource,
                     is_explicit: outcome == Outcome::Deny,
                 }),
@@ -134,9 +134,13 @@ impl Access {
             return as_root();
         };
         match principal.authorize(request, asked.owner, policy) {
-            Err(refusal) if caller.is_reported() => {
-                let error =
-                    AwsError::access_denied(denial(caller, asked.action, asked.resource, refusal));
+            Err(rejection) if caller.is_reported() => {
+                let error = AwsError::access_denied(denial(
+                    caller,
+                    asked.action,
+                    asked.resource,
+                    rejection,
+                ));
                 self.reports.note(&caller.arn(), asked.action, &error);
                 as_root()
             }
@@ -297,8 +301,8 @@ impl Access {
         policy: Option<&str>,
         asked: AccessRequest<'_>,
     ) -> Result<(), AwsError> {
-        self.check(caller, policy, asked).map_err(|refusal| {
-            let message = denial(caller, asked.action, asked.resource, refusal);
+        self.check(caller, policy, asked).map_err(|rejection| {
+            let message = denial(caller, asked.action, asked.resource, rejection);
             AwsError::access_denied(message)
         })
     }
@@ -350,11 +354,11 @@ impl Access {
 }
 
 /// The message of an access-denied error. `action` is spelled as the service spells it.
-pub fn denial(caller: &Caller, action: &str, resource: &str, refusal: Refusal) -> String {
+pub fn denial(caller: &Caller, action: &str, resource: &str, rejection: Denial) -> String {
     format!(
         "User: {} is not authorized to perform: {action} on resource: {resource}{}",
         caller.arn(),
-        refusal.words(action)
+        rejection.words(action)
     )
 }
 
@@ -387,7 +391,7 @@ mod tests {
 
     const QUEUE: &str = "arn:aws:sqs:us-east-1:111111111111:orders";
 
-    fn decided(policy: Option<&str>, caller: u64) -> Result<(), Refusal> {
+    fn decided(policy: Option<&str>, caller: u64) -> Result<(), Denial> {
         let account = AccountId::from_number(caller).unwrap();
         let caller = Caller::internal(account, levada_types::Region::us_east_1());
         let owner = AccountId::from_number(111_111_111_111).unwrap();
@@ -411,7 +415,7 @@ mod tests {
         };
         let plain = opened("{}");
         assert_eq!(decided(Some(&plain), 222_222_222_222), Ok(()));
-        let not_allowed = Err(Refusal {
+        let not_allowed = Err(Denial {
             kind: PolicyKind::Resource,
             is_explicit: false,
         });

@@ -2,7 +2,7 @@
 
 use levada_admin_model::topology::Edge;
 use levada_identity::{AuthMode, ResolvedRole};
-use levada_policy::iam::Refusal;
+use levada_policy::iam::Denial;
 use levada_types::boxed;
 
 use super::error::{DeliveryError, ErrorKind};
@@ -168,7 +168,7 @@ impl Host {
                 if is_enforced
                     && self
                         .role_may(&role, None, target)
-                        .is_some_and(|result| result.is_err_and(|refusal| refusal.is_explicit))
+                        .is_some_and(|result| result.is_err_and(|rejection| rejection.is_explicit))
                 {
                     return Err(ErrorKind::Denied.error(format!(
                         "A policy of {arn} explicitly denies {} on {}.",
@@ -254,7 +254,7 @@ impl Host {
         role: &WorkerRole<'_>,
         policy: Option<&str>,
         target: &TargetInfo,
-    ) -> Option<Result<(), Refusal>> {
+    ) -> Option<Result<(), Denial>> {
         let caller = role.caller(&target.region)?;
         Some(
             self.access

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use levada_admin_model::quotas::{Limits, PerQuota, Quota};
 use levada_broker::{Broker, Document, RouteError};
-use levada_engine::proto::{CatalogRefusal, ValueWrite};
+use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_types::AccountId;
 use serde::{Deserialize, Serialize};
 
@@ -128,7 +128,7 @@ pub async fn change_limits(
         };
         match broker.set_values(vec![row, revision]).await? {
             Ok(()) => return Ok(()),
-            Err(CatalogRefusal::Changed) => {}
+            Err(CatalogError::Changed) => {}
             Err(_) => {
                 return Err(ViewError::Malformed(
                     "the cluster's metadata catalog is full; delete unused resources".to_owned(),

@@ -100,7 +100,7 @@ impl ConnectError {
     pub fn is_final(&self) -> bool {
         matches!(
             self,
-            Self::NoAddress(NoAddress::Refused { .. }) | Self::BadName { .. }
+            Self::NoAddress(NoAddress::Blocked { .. }) | Self::BadName { .. }
         )
     }
 }

@@ -58,7 +58,7 @@ pub(super) struct End<'a> {
 
 impl End<'_> {
     /// Whether the call failed authentication or authorization.
-    pub(super) fn is_refused(&self) -> bool {
+    pub(super) fn is_denied(&self) -> bool {
         let is_denial = |(code, _)| {
             matches!(
                 code,
@@ -139,7 +139,7 @@ impl Call {
         if let Some((code, message)) = end.error {
             record["errorCode"] = code.into();
             let is_quotable =
-                end.is_refused() || QUOTABLE_ERRORS.iter().any(|part| code.contains(part));
+                end.is_denied() || QUOTABLE_ERRORS.iter().any(|part| code.contains(part));
             let message = if is_quotable {
                 message
             } else {

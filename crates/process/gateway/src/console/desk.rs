@@ -40,14 +40,14 @@ pub struct Desk<'a> {
 
 /// Why a console request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct ConsoleError {
     /// The HTTP status: 404 if the resource does not exist, 403 if access is denied, 503 if it is unavailable.
     pub status: u16,
     /// The error message.
     pub why: String,
 }
 
-impl Refused {
+impl ConsoleError {
     fn new(status: u16, why: impl Into<String>) -> Self {
         Self {
             status,
@@ -107,14 +107,14 @@ impl<'a> Desk<'a> {
     }
 
     /// Rejects an anonymous visitor who was admitted by an unconfirmed or outdated mode.
-    fn check_mode(&self, name: &str) -> Result<(), Refused> {
+    fn check_mode(&self, name: &str) -> Result<(), ConsoleError> {
         if admin_access::must_wait_for_mode(self.gateway, name) {
-            return Err(Refused::new(503, admin_access::MODE_UNCONFIRMED));
+            return Err(ConsoleError::new(503, admin_access::MODE_UNCONFIRMED));
         }
         let identity = self.gateway.identity();
         let is_enforced = identity.is_ok_and(|identity| identity.mode() == AuthMode::Enforce);
         if is_enforced && self.principal.is_none() {
-            return Err(Refused::new(
+            return Err(ConsoleError::new(
                 403,
                 "authentication is required; reload the page and sign in",
             ));
@@ -123,10 +123,10 @@ impl<'a> Desk<'a> {
     }
 
     /// Only a submitted form may call an action that changes something.
-    fn check_action(&self, action: &str) -> Result<(), Refused> {
+    fn check_action(&self, action: &str) -> Result<(), ConsoleError> {
         let is_read = READ_PREFIXES.iter().any(|verb| action.starts_with(verb));
         if !self.is_open || !(is_read || self.may_change) {
-            return Err(Refused::new(
+            return Err(ConsoleError::new(
                 403,
                 format!("the action {action} is not allowed from this console page"),
             ));
@@ -139,7 +139,7 @@ impl<'a> Desk<'a> {
     /// # Errors
     /// The view fails, or the visitor is not permitted to use it.
     #[boxed]
-    pub async fn ask(&self, view: &str, question: &Value) -> Result<Value, Refused> {
+    pub async fn ask(&self, view: &str, question: &Value) -> Result<Value, ConsoleError> {
         let operation = self.gateway.admin_operation(view);
         let is_change = operation.is_some_and(|operation| operation.is_change);
         let is_known = operation.is_some() || NODE_VIEWS.contains(&view);
@@ -148,7 +148,7 @@ impl<'a> Desk<'a> {
             return read(starting.status, &starting.body, "error");
         }
         if !self.is_open || !is_known || (is_change && !self.may_change) {
-            return Err(Refused::new(
+            return Err(ConsoleError::new(
                 403,
                 format!("the admin operation {view} is not allowed from this console page"),
             ));
@@ -182,10 +182,10 @@ impl<'a> Desk<'a> {
             ))
             .await;
         }
-        let body = permitted.map_err(|error| Refused::new(403, error.message))?;
+        let body = permitted.map_err(|error| ConsoleError::new(403, error.message))?;
         if view == "status" {
             let status = serde_json::from_str(&self.gateway.admin.status());
-            return status.map_err(|error| Refused::new(500, error.to_string()));
+            return status.map_err(|error| ConsoleError::new(500, error.to_string()));
         }
         let answer = self
             .gateway
@@ -211,7 +211,7 @@ impl<'a> Desk<'a> {
         target: &str,
         (account, region): (AccountId, Region),
         request: &Value,
-    ) -> Result<Value, Refused> {
+    ) -> Result<Value, ConsoleError> {
         let action = target.rsplit(['.', '/']).next().unwrap_or(target);
         self.check_action(action)?;
         // Paths start with a lowercase letter.
@@ -238,7 +238,7 @@ impl<'a> Desk<'a> {
         }
         let inner = inner
             .body(())
-            .map_err(|error| Refused::new(500, error.to_string()))?;
+            .map_err(|error| ConsoleError::new(500, error.to_string()))?;
         let (head, ()) = inner.into_parts();
         let body = Bytes::from(request.to_string());
         let room = self
@@ -253,24 +253,23 @@ impl<'a> Desk<'a> {
         let answer = Box::pin(called).await;
         let status = answer.status().as_u16();
         let body = answer.into_body().collect().await;
-        let body = body.map_err(|error| Refused::new(500, error.to_string()))?;
+        let body = body.map_err(|error| ConsoleError::new(500, error.to_string()))?;
         read(status, &body.to_bytes(), "message")
     }
 }
 
 /// Parses a JSON response. For an error status, the member `why` becomes the error message.
-fn read(status: u16, body: &[u8], why: &str) -> Result<Value, Refused> {
+fn read(status: u16, body: &[u8], why: &str) -> Result<Value, ConsoleError> {
     let document: Value = match body {
         [] => Value::Null,
-        body => {
-            serde_json::from_slice(body).map_err(|error| Refused::new(500, error.to_string()))?
-        }
+        body => serde_json::from_slice(body)
+            .map_err(|error| ConsoleError::new(500, error.to_string()))?,
     };
     if (200..300).contains(&status) {
         return Ok(document);
     }
     let said = document[why].as_str().or(document["Message"].as_str());
-    Err(Refused::new(
+    Err(ConsoleError::new(
         status,
         said.unwrap_or("the request failed without an error message"),
     ))

@@ -20,7 +20,7 @@ use levada_identity::{AuthMode, Identity, Principal};
 use levada_types::{AccountId, Region};
 use levada_wire::BODY_BYTES_MAX;
 
-pub use self::desk::{Desk, Refused};
+pub use self::desk::{ConsoleError, Desk};
 use self::session::Session;
 use crate::browsers;
 use crate::connection::Connection;

@@ -86,7 +86,7 @@ pub(super) async fn may_read(call: AdminCall<'_>, text: &str) -> bool {
             request,
         ) {
             Ok(()) => is_allowed = true,
-            Err(refusal) if refusal.is_explicit && *action == actions[0] => return false,
+            Err(rejection) if rejection.is_explicit && *action == actions[0] => return false,
             Err(_) => {}
         }
     }

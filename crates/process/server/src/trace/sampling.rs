@@ -72,7 +72,7 @@ pub(super) async fn set(
         .change_document(account.to_string(), edit)
         .await
         .map_err(|error| match error {
-            DocumentError::Refused(message) => ViewError::Malformed(message),
+            DocumentError::Rejected(message) => ViewError::Malformed(message),
             DocumentError::Route(error) => error.into(),
             full @ DocumentError::Full => ViewError::Malformed(full.to_string()),
         })?;

@@ -145,7 +145,7 @@ pub(super) fn access_denied(error: AwsError) -> AwsError {
 
 pub(super) fn catalog_error(error: DocumentError<AwsError>) -> Failure {
     match error {
-        DocumentError::Refused(error) => error.into(),
+        DocumentError::Rejected(error) => error.into(),
         DocumentError::Route(error) => error.into(),
         DocumentError::Full => ErrorKind::LimitExceeded
             .error("The cluster's metadata catalog is full. Delete unused applications.")

@@ -297,7 +297,7 @@ impl Step<'_> {
                 }
                 Ok(Some(_)) => match cluster.stop(&run.job, None, &stop.trigger).await {
                     Ok(_) => return POLL_FAST,
-                    Err(FlinkError::Refused(problem)) => problem,
+                    Err(FlinkError::Rejected(problem)) => problem,
                     Err(error) => return self.record_error(&error.to_string()).await,
                 },
                 Ok(None) => {
@@ -411,7 +411,7 @@ impl Step<'_> {
             Ok(Savepoint::Failed(problem)) => Err(problem),
             Err(FlinkError::Unknown(_)) => {
                 match cluster.save(&run.job, None, &snapshot.trigger).await {
-                    Err(FlinkError::Refused(problem)) => Err(problem),
+                    Err(FlinkError::Rejected(problem)) => Err(problem),
                     _ => return,
                 }
             }

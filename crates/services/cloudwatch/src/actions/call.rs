@@ -105,7 +105,7 @@ impl Call<'_> {
             .await
         {
             Ok(()) => Ok(()),
-            Err(DocumentError::Refused(error)) => Err(error.into()),
+            Err(DocumentError::Rejected(error)) => Err(error.into()),
             Err(DocumentError::Route(error)) => Err(error.into()),
             Err(DocumentError::Full) => fail(
                 ErrorKind::LimitExceeded,

@@ -6,7 +6,7 @@
 use std::iter::successors;
 
 use levada_broker::{Admission, Broker, DropReason, RouteError};
-use levada_engine::proto::{CatalogRefusal, ValueWrite};
+use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_host::Failure;
 use levada_host::tags::Tags;
 use levada_types::{AccountId, Region};
@@ -219,7 +219,7 @@ impl<'a> Alarms<'a> {
                     self.record(name, before.as_ref(), after.as_ref()).await;
                     return Ok(after);
                 }
-                Err(CatalogRefusal::Changed) => {}
+                Err(CatalogError::Changed) => {}
                 Err(_) => {
                     let message =
                         "The quota for alarms for this customer has already been reached.";

@@ -13,7 +13,7 @@ use levada_types::limits::BATCH_GET_BYTES_MAX;
 use super::context::Context;
 use super::items::{asks_capacity, key_of, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
-use super::{convert, keys, refusal};
+use super::{convert, errors, keys};
 use crate::codec::{
     BatchGetItemRequest, BatchGetItemResponse, BatchWriteItemRequest, BatchWriteItemResponse,
     ConsumedCapacity, DynamoDbError, EncodedItem, KeysAndAttributes,
@@ -142,7 +142,7 @@ pub(super) async fn write(
             let Some(table) = tables.get(index) else {
                 continue;
             };
-            refusal::of_write(table, action.as_ref(), result)?;
+            errors::check_write_result(table, action.as_ref(), result)?;
             *units.entry(table.row.name.clone()).or_default() += write_units(result.item_bytes);
         }
     }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::{Broker, Table};
-use levada_engine::proto::{CatalogRefusal, TableRow};
+use levada_engine::proto::{CatalogError, TableRow};
 use levada_host::auth::access::AccessRequest;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Caller, Failure, Host};
 use levada_types::AccountId;
 use levada_wire::AwsError;
 
-use super::refusal;
+use super::errors;
 use super::reserved::policy_of_table;
 use crate::codec::{DynamoDbError, DynamoDbErrorKind, table_name};
 
@@ -150,8 +150,8 @@ impl Context<'_> {
             }
             match self.broker.change_table(row).await? {
                 Ok(after) => return Ok((before, after)),
-                Err(CatalogRefusal::Changed) => {}
-                Err(refused) => return Err(refusal::of_table(refused, &before.row.name)),
+                Err(CatalogError::Changed) => {}
+                Err(error) => return Err(errors::from_catalog_error(error, &before.row.name)),
             }
         }
         // Every attempt conflicted with a concurrent change to the table.

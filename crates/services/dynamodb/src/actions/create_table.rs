@@ -12,7 +12,7 @@ use levada_types::limits::{INDEX_ATTRIBUTES_MAX, TABLES_MAX, TAGS_MAX};
 use super::context::Context;
 use super::describe::describe;
 use super::reserved::is_reserved;
-use super::{encryption, feeds, policy, refusal};
+use super::{encryption, errors, feeds, policy};
 use crate::codec::{
     AttributeDefinitionInput, CreateTableRequest, DynamoDbError, DynamoDbErrorKind, IndexInput,
     KeySchemaElementInput, TableDescriptionResponse, TableStatus, TagInput, ThroughputInput,
@@ -53,7 +53,7 @@ pub(super) async fn call(
                 |_| TableStatus::Creating,
             ),
         }),
-        Err(refused) => Err(refusal::of_table(refused, &name)),
+        Err(error) => Err(errors::from_catalog_error(error, &name)),
     }
 }
 
@@ -64,7 +64,7 @@ fn row_of(cx: &Context<'_>, request: &CreateTableRequest) -> Result<TableRow, Dy
     let mut indexes: Vec<IndexRow> = Vec::new();
     for input in request.global_secondary_indexes.iter().flatten() {
         let index = index_of(input, &definitions)?;
-        refuse_duplicate(&indexes, &index)?;
+        reject_duplicate(&indexes, &index)?;
         indexes.push(index);
     }
     sort(&mut indexes);
@@ -124,7 +124,7 @@ pub(super) fn name_of(index: &IndexRow) -> &str {
 }
 
 /// Rejects a duplicate index name.
-pub(super) fn refuse_duplicate(
+pub(super) fn reject_duplicate(
     indexes: &[IndexRow],
     index: &IndexRow,
 ) -> Result<(), DynamoDbError> {

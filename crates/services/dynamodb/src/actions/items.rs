@@ -12,7 +12,7 @@ use levada_types::attribute::{decode_item, encode_item};
 
 use super::context::Context;
 use super::size::EncodedSize;
-use super::{convert, keys, refusal};
+use super::{convert, errors, keys};
 use crate::codec::{
     ConsumedCapacity, DeleteItemRequest, GetItemRequest, GetItemResponse, PutItemRequest,
     ReturnValues, UpdateItemRequest, WriteItemResponse,
@@ -103,9 +103,9 @@ async fn write_one(
     super::quota::admit(cx, std::slice::from_ref(&table), &writes.writes).await?;
     let done = super::feeds::write_traced(cx, std::slice::from_ref(&table), writes).await?;
     let result = done.results.into_iter().next().unwrap_or_default();
-    refusal::of_write(&table, action.as_ref(), &result)?;
+    errors::check_write_result(&table, action.as_ref(), &result)?;
     Ok(WriteItemResponse {
-        attributes: refusal::returned(&result)?,
+        attributes: errors::returned(&result)?,
         consumed_capacity: capacity(asked, &table, write_units(result.item_bytes)),
     })
 }
@@ -180,7 +180,7 @@ pub(super) fn found(item: &[u8]) -> Result<Option<Item>, Failure> {
     if item.is_empty() {
         return Ok(None);
     }
-    let item = decode_item(item).map_err(|_| refusal::unreadable())?;
+    let item = decode_item(item).map_err(|_| errors::unreadable())?;
     Ok(Some(item))
 }
 

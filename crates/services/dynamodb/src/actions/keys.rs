@@ -6,7 +6,7 @@ use levada_types::attribute::item_size;
 use levada_types::limits::{HASH_KEY_BYTES_MAX, ITEM_BYTES_MAX, RANGE_KEY_BYTES_MAX};
 use levada_types::{AttributeValue, Item};
 
-use super::refusal;
+use super::errors;
 use crate::codec::DynamoDbError;
 
 /// The attributes of a key: the hash key and the optional range key.
@@ -64,7 +64,7 @@ pub(super) fn check_item(table: &Table, item: &Item) -> Result<(), DynamoDbError
     }
     check_sizes(&schema, item)?;
     if item.values().any(|value| !value.is_shallow()) {
-        return Err(DynamoDbError::validation(refusal::too_deep()));
+        return Err(DynamoDbError::validation(errors::too_deep()));
     }
     if item_size(item) > ITEM_BYTES_MAX {
         return Err(DynamoDbError::validation(

@@ -7,13 +7,13 @@ mod convert;
 mod create_table;
 mod describe;
 mod encryption;
+mod errors;
 mod feeds;
 mod items;
 mod keys;
 mod pages;
 mod policy;
 mod quota;
-mod refusal;
 mod reserved;
 mod settings;
 mod size;
@@ -34,7 +34,7 @@ pub(crate) use settings::tags_of_table;
 
 /// The error when the memory budget for responses with items is exhausted.
 pub(crate) fn too_many_reads() -> Failure {
-    refusal::of_route(RouteError::Overloaded.into())
+    errors::map_route_error(RouteError::Overloaded.into())
 }
 
 /// Calls the handler of an action and wraps its response.
@@ -78,7 +78,7 @@ pub(crate) async fn call(
     answered
         .await
         .map(|response| response.encode())
-        .map_err(refusal::of_route)
+        .map_err(errors::map_route_error)
 }
 
 async fn attempt(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {

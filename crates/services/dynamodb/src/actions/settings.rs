@@ -68,7 +68,7 @@ pub(crate) fn tags_of_table(table: &Table) -> BTreeMap<String, String> {
 }
 
 /// The backup actions have their own error for a missing table.
-fn of_backups(failure: Failure, given: Option<&str>) -> Failure {
+fn map_backup_error(failure: Failure, given: Option<&str>) -> Failure {
     match failure {
         Failure::DynamoDb(error) if error.kind == DynamoDbErrorKind::ResourceNotFound => {
             let message = format!("Table not found: {}", table_name(given));
@@ -101,7 +101,7 @@ pub(super) async fn update_backups(
         Ok(row)
     };
     let changed = cx.change(given, edit).await;
-    let (_, table) = changed.map_err(|failure| of_backups(failure, given))?;
+    let (_, table) = changed.map_err(|failure| map_backup_error(failure, given))?;
     Ok(backups(&table, cx.host.now_ms()))
 }
 
@@ -111,7 +111,7 @@ pub(super) async fn describe_backups(
 ) -> Result<ContinuousBackupsResponse, Failure> {
     let given = request.table_name.as_deref();
     let table = cx.current(given).await;
-    let table = table.map_err(|failure| of_backups(failure, given))?;
+    let table = table.map_err(|failure| map_backup_error(failure, given))?;
     Ok(backups(&table, cx.host.now_ms()))
 }
 

@@ -1,13 +1,13 @@
 //! `DescribeTable`, `DeleteTable`, `ListTables`.
 
-use levada_engine::proto::{CatalogRefusal, TableSizeReply};
+use levada_engine::proto::{CatalogError, TableSizeReply};
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Failure, pagination};
 use levada_types::limits::TABLES_LISTED_MAX;
 
 use super::context::{Context, too_many_changes};
 use super::describe::describe;
-use super::refusal;
+use super::errors;
 use crate::codec::{
     DeleteTableRequest, DescribeTableRequest, DescribeTableResponse, DynamoDbError,
     ListTablesRequest, ListTablesResponse, TableDescriptionResponse, TableStatus,
@@ -47,8 +47,8 @@ pub(super) async fn delete(
                     table_description: describe(cx, &table, status, size, |_| status),
                 });
             }
-            Err(CatalogRefusal::Changed) => {}
-            Err(refused) => return Err(refusal::of_table(refused, &table.row.name)),
+            Err(CatalogError::Changed) => {}
+            Err(error) => return Err(errors::from_catalog_error(error, &table.row.name)),
         }
     }
     Err(too_many_changes().into())

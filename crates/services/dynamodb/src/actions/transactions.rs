@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 use super::context::Context;
 use super::items::{asks_capacity, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
-use super::{convert, keys, refusal};
+use super::{convert, errors, keys};
 use crate::codec::{
     ConsumedCapacity, DynamoDbError, DynamoDbErrorKind, EncodedItem, ItemResponse, TransactAction,
     TransactGetItemsRequest, TransactGetItemsResponse, TransactWriteItem,
@@ -102,8 +102,9 @@ pub(super) async fn write(
         .iter()
         .any(|result| result.status() != WriteStatus::Done)
     {
-        let reasons = results()
-            .map(|((result, table), action)| refusal::reason_of(table, action.as_ref(), result));
+        let reasons = results().map(|((result, table), action)| {
+            errors::cancellation_reason(table, action.as_ref(), result)
+        });
         return Err(DynamoDbError::canceled(reasons.collect()).into());
     }
     // AWS counts the writes of a transaction twice.

@@ -46,11 +46,11 @@ impl EncryptionInput {
         violations.one_of::<EncryptionType>("sSESpecification.sSEType", &self.encryption_type);
     }
 
-    pub(super) fn refusal(&self) -> Result<(), DynamoDbError> {
-        let refused = |message: &str| Err(DynamoDbError::invalid(message));
+    pub(super) fn check_arguments(&self) -> Result<(), DynamoDbError> {
+        let invalid = |message: &str| Err(DynamoDbError::invalid(message));
         match (self.encryption_type.as_deref(), &self.key) {
-            (Some("AES256"), _) => refused("The only valid SSEType is KMS"),
-            (None, Some(_)) => refused("SSEType KMS is required if KMSMasterKeyId is specified"),
+            (Some("AES256"), _) => invalid("The only valid SSEType is KMS"),
+            (None, Some(_)) => invalid("SSEType KMS is required if KMSMasterKeyId is specified"),
             _ => Ok(()),
         }
     }

@@ -128,7 +128,7 @@ impl Shape for PutItemRequest {
         violations.required("item", &self.item);
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         one_kind(
             &[("Expected", self.expected.is_some())],
             &[("ConditionExpression", self.condition_expression.is_some())],
@@ -161,7 +161,7 @@ impl Shape for DeleteItemRequest {
         violations.required("key", &self.key);
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         one_kind(
             &[("Expected", self.expected.is_some())],
             &[("ConditionExpression", self.condition_expression.is_some())],
@@ -202,7 +202,7 @@ impl Shape for UpdateItemRequest {
         violations.required("key", &self.key);
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         one_kind(
             &[
                 ("AttributeUpdates", self.attribute_updates.is_some()),
@@ -261,7 +261,7 @@ impl Shape for GetItemRequest {
         );
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         one_kind(
             &[("AttributesToGet", self.attributes_to_get.is_some())],
             &[("ProjectionExpression", self.projection_expression.is_some())],

@@ -72,7 +72,7 @@ macro_rules! page_input {
                 violations.one_of::<ReturnCapacity>("returnConsumedCapacity", &self.return_consumed_capacity);
             }
 
-            fn common_refusal(&self) -> Result<(), DynamoDbError> {
+            fn check_common_arguments(&self) -> Result<(), DynamoDbError> {
                 let select = self.select.as_deref();
                 let projects = self.projection_expression.is_some() || self.attributes_to_get.is_some();
                 if select.is_some_and(|select| select != "SPECIFIC_ATTRIBUTES") && projects {
@@ -223,7 +223,7 @@ impl Shape for QueryRequest {
         self.common_violations(violations);
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         one_kind(
             &[
                 ("KeyConditions", self.key_conditions.is_some()),
@@ -240,7 +240,7 @@ impl Shape for QueryRequest {
                 ("ProjectionExpression", self.projection_expression.is_some()),
             ],
         )?;
-        self.common_refusal()
+        self.check_common_arguments()
     }
 }
 
@@ -284,7 +284,7 @@ impl Shape for ScanRequest {
         violations.int("segment", self.segment, 0..=SCAN_SEGMENTS_MAX - 1);
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         one_kind(
             &[
                 ("ScanFilter", self.scan_filter.is_some()),
@@ -296,7 +296,7 @@ impl Shape for ScanRequest {
                 ("ProjectionExpression", self.projection_expression.is_some()),
             ],
         )?;
-        self.common_refusal()?;
+        self.check_common_arguments()?;
         match (self.segment, self.total_segments) {
             (None, None) => Ok(()),
             (Some(segment), Some(total)) if segment < total => Ok(()),

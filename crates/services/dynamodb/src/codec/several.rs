@@ -111,7 +111,7 @@ impl Shape for BatchGetItemRequest {
         }
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         let mut keys = 0;
         for table in self.request_items.iter().flat_map(BTreeMap::values) {
             keys += table.keys.as_ref().map_or(0, Vec::len);
@@ -216,7 +216,7 @@ impl Shape for BatchWriteItemRequest {
         check_collection_metrics(violations, &self.return_item_collection_metrics);
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         let mut writes = self
             .request_items
             .iter()

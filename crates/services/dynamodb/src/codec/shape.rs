@@ -12,7 +12,7 @@ pub trait Shape {
     fn violations(&self, _: &mut Violations) {}
 
     /// Runs the checks beyond the model's constraints that do not depend on the table.
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         Ok(())
     }
 
@@ -23,7 +23,7 @@ pub trait Shape {
         if let Some(message) = violations.message() {
             return Err(DynamoDbError::validation(message));
         }
-        self.refusal()
+        self.check_arguments()
     }
 }
 

@@ -312,10 +312,10 @@ impl Shape for CreateTableRequest {
         );
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         check_table_name(self.table_name.as_deref().unwrap_or_default())?;
         if let Some(encryption) = &self.encryption {
-            encryption.refusal()?;
+            encryption.check_arguments()?;
         }
         reject("LocalSecondaryIndexes", &self.local_secondary_indexes)?;
         reject("VectorIndexes", &self.vector_indexes)?;
@@ -459,7 +459,7 @@ impl Shape for UpdateTableRequest {
         );
     }
 
-    fn refusal(&self) -> Result<(), DynamoDbError> {
+    fn check_arguments(&self) -> Result<(), DynamoDbError> {
         reject("ReplicaUpdates", &self.replica_updates)?;
         reject(
             "GlobalTableWitnessUpdates",
@@ -467,7 +467,7 @@ impl Shape for UpdateTableRequest {
         )?;
         reject("VectorIndexUpdates", &self.vector_index_updates)?;
         if let Some(encryption) = &self.encryption {
-            encryption.refusal()?;
+            encryption.check_arguments()?;
         }
         let on_demand = self.billing_mode.as_deref() == Some(BILLING_ON_DEMAND);
         if on_demand && self.provisioned_throughput.is_some() {

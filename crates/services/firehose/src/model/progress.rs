@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_broker::{Admission, Broker};
-use levada_engine::proto::CatalogRefusal;
+use levada_engine::proto::CatalogError;
 use levada_worker::{ClosedShards, Settled};
 use serde::{Deserialize, Serialize};
 
@@ -175,7 +175,7 @@ impl Progress {
         let write = row_write(PROGRESS_KIND, stream_key, Some(self), Some(version));
         match broker.set_values(vec![write]).await.map_err(|error| error.to_string())? {
             Ok(()) => Ok(true),
-            Err(CatalogRefusal::Changed) => Ok(false),
+            Err(CatalogError::Changed) => Ok(false),
             Err(_) => Err("failed to store the delivery stream's progress because the cluster's metadata catalog is full: delete unused resources, or shorten its configuration".to_owned()),
         }
     }

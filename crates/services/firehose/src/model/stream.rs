@@ -5,7 +5,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError, Stream};
-use levada_engine::proto::{CatalogRefusal, ValueWrite};
+use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_host::auth::cross_account::Requester;
 use levada_host::tags::Tags;
 use levada_types::{AccountId, Region, boxed};
@@ -249,7 +249,7 @@ impl DeliveryStream {
             }
             match broker.set_values(writes).await? {
                 Ok(()) => return Ok(after),
-                Err(CatalogRefusal::Changed) => {}
+                Err(CatalogError::Changed) => {}
                 Err(_) => return Err(ChangeError::CatalogFull),
             }
         }

@@ -74,8 +74,8 @@ pub(super) fn check_access(
         keys: &[],
         tags,
     };
-    access.check(cx.caller, policy, asked).map_err(|refusal| {
-        let why = |action: &str| refusal.words(action);
+    access.check(cx.caller, policy, asked).map_err(|denial| {
+        let why = |action: &str| denial.words(action);
         KinesisError::access_denied(&cx.caller.arn(), action.name(), &resource, why)
     })
 }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use levada_broker::{Broker, Resharding, Stream};
-use levada_engine::proto::{CatalogRefusal, StreamRow, StreamStatus};
+use levada_engine::proto::{CatalogError, StreamRow, StreamStatus};
 use levada_firehose::view;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
 use super::access::{self, Attached};
+use super::errors;
 use super::opaque_tokens::TokenSigner;
-use super::refusal;
 use crate::codec::{
     Action, KinesisError, KinesisErrorKind, Shape, StreamArn, StreamReference, Values as _,
 };
@@ -206,9 +206,13 @@ impl Context<'_> {
             };
             match changed {
                 Ok(after) => return Ok((before, after)),
-                Err(CatalogRefusal::Changed) => {}
-                Err(refusal) => {
-                    return Err(refusal::of_stream(refusal, reference.name, before.account));
+                Err(CatalogError::Changed) => {}
+                Err(error) => {
+                    return Err(errors::from_catalog_error(
+                        error,
+                        reference.name,
+                        before.account,
+                    ));
                 }
             }
         }

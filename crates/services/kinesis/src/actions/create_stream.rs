@@ -9,7 +9,7 @@ use levada_types::limits::{
 };
 
 use super::context::Context;
-use super::{account, refusal};
+use super::{account, errors};
 use crate::codec::{CreateStreamRequest, Empty, KinesisError, KinesisErrorKind, StreamMode};
 
 pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Result<Empty, Failure> {
@@ -55,7 +55,7 @@ pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Resu
     };
     match cx.broker.create_stream(row, shards).await? {
         Ok(_) => Ok(Empty {}),
-        Err(refusal) => Err(refusal::of_stream(refusal, &name, owner)),
+        Err(error) => Err(errors::from_catalog_error(error, &name, owner)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_MASTER_KEY};
+use levada_host::encryption::{KeyAccessError, KeyOperation, KeyProblem, KeyUse, NO_MASTER_KEY};
 use levada_host::{Caller, Failure, Host};
 
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
@@ -100,15 +100,15 @@ fn check_named(
         context: ("aws:kinesis:arn", &arn_of(stream).to_string()),
         operations,
     };
-    host.check_key(caller, &used).map_err(refused)
+    host.check_key(caller, &used).map_err(key_error)
 }
 
-fn refused(refusal: KeyRefusal) -> KinesisError {
-    let kind = match refusal.problem {
+fn key_error(error: KeyAccessError) -> KinesisError {
+    let kind = match error.problem {
         KeyProblem::NotFound => Kind::KmsNotFound,
         KeyProblem::AccessDenied => Kind::KmsAccessDenied,
         KeyProblem::Disabled => Kind::KmsDisabled,
         KeyProblem::InvalidState | KeyProblem::InvalidUsage => Kind::KmsInvalidState,
     };
-    KinesisError::new(kind, refusal.message)
+    KinesisError::new(kind, error.message)
 }

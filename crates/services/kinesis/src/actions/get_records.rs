@@ -8,7 +8,7 @@ use levada_types::limits::{GET_RECORDS_MAX, RECORDS_BYTES_MAX};
 
 use super::context::{Context, end_dry_run, reference_to};
 use super::opaque_tokens::ShardIterator;
-use super::{encryption, refusal, shards, trace};
+use super::{encryption, errors, shards, trace};
 use crate::codec::{GetRecordsRequest, GetRecordsResponse, KinesisError, StreamArn};
 
 pub(super) async fn call(
@@ -29,10 +29,10 @@ pub(super) async fn call(
     let stream = stream
         .ok_or_else(|| KinesisError::shard_does_not_exist(id, &iterator.name, iterator.account))?;
     if stream.row.stream != iterator.stream {
-        return Err(refusal::of_another_stream(id, &stream).into());
+        return Err(errors::stream_was_recreated(id, &stream).into());
     }
     let shard = stream.shard(iterator.shard);
-    let shard = shard.ok_or_else(|| refusal::no_such_shard(id.0, &stream))?;
+    let shard = shard.ok_or_else(|| errors::no_such_shard(id.0, &stream))?;
     encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_READ)?;
     end_dry_run(cx, request.dry_run)?;
     let records_max = request.limit.and_then(|limit| usize::try_from(limit).ok());
@@ -41,7 +41,7 @@ pub(super) async fn call(
         cx.broker,
         shard.resume_position(iterator.position, iterator.epoch),
     );
-    let throttled = || refusal::throttled(&shards::id_of(shard.number).to_string(), &stream);
+    let throttled = || errors::throttled(&shards::id_of(shard.number).to_string(), &stream);
     let _reading = reserve_shard_read().await.map_err(|_| throttled())?;
     let is_view = cx.delivery_stream(&reference_to(&arn)).is_some();
     let bytes_max = RECORDS_BYTES_MAX / if is_view { view::GROWTH_MAX } else { 1 };
@@ -52,7 +52,7 @@ pub(super) async fn call(
         let read = broker.read_shard(shard, from, records_max, bytes_max);
         read.await
     };
-    let mut read = read.map_err(|error| refusal::of_route(error, &stream))?;
+    let mut read = read.map_err(|error| errors::from_route_error(error, &stream))?;
     if is_view {
         check_no_gap(
             &iterator,

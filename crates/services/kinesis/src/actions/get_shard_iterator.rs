@@ -4,7 +4,7 @@ use levada_host::Failure;
 
 use super::context::{Context, end_dry_run, reference_of};
 use super::opaque_tokens::ShardIterator;
-use super::{refusal, shards, start};
+use super::{errors, shards, start};
 use crate::codec::{GetShardIteratorRequest, GetShardIteratorResponse};
 
 pub(super) async fn call(
@@ -17,7 +17,7 @@ pub(super) async fn call(
         // AWS reports the shard as missing, not the stream.
         let owner = reference.arn.as_ref().map(|arn| arn.account);
         let owner = owner.unwrap_or(cx.caller.account);
-        return Err(refusal::no_shard_without_stream(text, reference.name, owner).into());
+        return Err(errors::no_shard_without_stream(text, reference.name, owner).into());
     };
     let shard = shards::find_for_iterator(&stream, text)?;
     let position = start::position_of(cx, &stream, shard, request.position()?).await?;

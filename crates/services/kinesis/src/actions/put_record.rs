@@ -6,7 +6,7 @@ use levada_wire::AwsError;
 
 use super::context::{Context, end_dry_run};
 use super::shard_selection::{ShardSelector, record_bytes_max};
-use super::{encryption, refusal, shards, trace};
+use super::{encryption, errors, shards, trace};
 use crate::codec::{KinesisError, PutRecordRequest, PutRecordResponse, SequenceNumber};
 
 pub(super) async fn call(
@@ -38,7 +38,7 @@ pub(super) async fn call(
     let mut records = vec![record];
     let spans = trace::sample(cx, &stream, &mut records);
     let put = cx.broker.put_records(&stream, records).await;
-    let put = put.map_err(|error| refusal::of_route(error, &stream))?;
+    let put = put.map_err(|error| errors::from_route_error(error, &stream))?;
     trace::accepted(cx, &stream, spans, &put);
     match put.first() {
         Some(Put::Kept {
@@ -63,5 +63,5 @@ pub(super) async fn call(
 /// The throttling error for the shard that owns this hash key.
 pub(super) fn throttled(stream: &Stream, hash: u128) -> KinesisError {
     let shard = stream.shard_for(hash).map_or(0, |shard| shard.number);
-    refusal::throttled(&shards::id_of(shard).to_string(), stream)
+    errors::throttled(&shards::id_of(shard).to_string(), stream)
 }

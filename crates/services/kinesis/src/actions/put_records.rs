@@ -6,7 +6,7 @@ use levada_host::Failure;
 use super::context::{Context, end_dry_run};
 use super::put_record::throttled;
 use super::shard_selection::{ShardSelector, record_bytes_max};
-use super::{encryption, refusal, shards, trace};
+use super::{encryption, errors, shards, trace};
 use crate::codec::{
     KinesisError, KinesisErrorKind, PutRecordsRequest, PutRecordsResponse, PutRecordsResultEntry,
 };
@@ -35,7 +35,7 @@ pub(super) async fn call(
     let hashes: Vec<u128> = records.iter().map(|record| record.hash).collect();
     let spans = trace::sample(cx, &stream, &mut records);
     let puts = cx.broker.put_records(&stream, records).await;
-    let puts = puts.map_err(|error| refusal::of_route(error, &stream))?;
+    let puts = puts.map_err(|error| errors::from_route_error(error, &stream))?;
     trace::accepted(cx, &stream, spans, &puts);
     let entry = |(put, hash): (Put, u128)| match put {
         Put::Kept {

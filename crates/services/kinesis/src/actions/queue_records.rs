@@ -88,7 +88,8 @@ async fn receive_from(
         received = wait(cx, &queue, letters, options) => received,
         failure = cx.host.until_poll_revoked(cx.caller, authorize) => return Err(failure),
     };
-    let GuardedReceive { received, claims } = received.map_err(|error| of_route(error, arn))?;
+    let GuardedReceive { received, claims } =
+        received.map_err(|error| from_route_error(error, arn))?;
     *guard = claims;
     if received.over_limit {
         return Err(KinesisError::new(
@@ -249,7 +250,7 @@ async fn acknowledge_in(
         .broker
         .acknowledge_in_stream(&queue, letters, &batch.receipts)
         .await
-        .map_err(|error| of_route(error, arn))?;
+        .map_err(|error| from_route_error(error, arn))?;
     Ok(batch.answer(results.into_iter().map(ended)))
 }
 
@@ -264,7 +265,7 @@ pub(super) async fn restore(
         .broker
         .restore_in_stream(&queue, &batch.receipts)
         .await
-        .map_err(|error| of_route(error, &arn))?;
+        .map_err(|error| from_route_error(error, &arn))?;
     Ok(batch.answer(results.into_iter().map(ended)))
 }
 
@@ -306,7 +307,7 @@ async fn change_in(
         .broker
         .change_in_stream(&queue, letters, &changes)
         .await
-        .map_err(|error| of_route(error, arn))?;
+        .map_err(|error| from_route_error(error, arn))?;
     Ok(batch.answer(results.into_iter().map(changed)))
 }
 
@@ -400,7 +401,7 @@ fn changed(result: VisibilityResult) -> Result<(), KinesisError> {
 }
 
 /// Converts a routing error. The queue actions have their own exception for throttling.
-fn of_route(error: RouteError, arn: &StreamQueueArn) -> Failure {
+fn from_route_error(error: RouteError, arn: &StreamQueueArn) -> Failure {
     match error {
         RouteError::NoSuchQueue | RouteError::NoSuchStream => queues::not_found(arn).into(),
         RouteError::Overloaded => {

@@ -101,17 +101,17 @@ fn open_count(stream: &Stream) -> u32 {
 
 /// The new count must be at least half and at most twice the current one.
 fn check_target(current: u32, target: u32) -> Result<(), KinesisError> {
-    let refused = |direction: &str| {
+    let invalid = |direction: &str| {
         KinesisError::invalid_argument(format!(
             "UpdateShardCount cannot scale {direction} your current open shard count. Current open shard count: \
              {current} Target shard count: {target}"
         ))
     };
     if u64::from(target) > u64::from(current) * 2 {
-        return Err(refused("up over double"));
+        return Err(invalid("up over double"));
     }
     if u64::from(target) * 2 < u64::from(current) {
-        return Err(refused("down below half"));
+        return Err(invalid("down below half"));
     }
     if target > SHARD_COUNT_MAX {
         return Err(KinesisError::new(

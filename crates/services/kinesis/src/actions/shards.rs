@@ -10,7 +10,7 @@ use levada_types::Timestamp;
 use levada_wire::protocol::member::Blob;
 
 use super::context::Context;
-use super::refusal;
+use super::errors;
 use crate::codec::{
     ChildShard, EncryptionType, HashKey, HashKeyRange, KinesisError, Record, SequenceNumber,
     SequenceNumberRange, Shard, ShardId,
@@ -109,7 +109,7 @@ pub(super) fn find<'a>(stream: &'a Stream, text: &str) -> Result<&'a ShardRow, K
     u32::try_from(number)
         .ok()
         .and_then(|number| stream.shard(number))
-        .ok_or_else(|| refusal::no_such_shard(number, stream))
+        .ok_or_else(|| errors::no_such_shard(number, stream))
 }
 
 /// Converts a stored record for a response.

@@ -7,7 +7,7 @@ use levada_host::{Failure, sequence_number};
 use levada_types::Timestamp;
 
 use super::context::Context;
-use super::refusal;
+use super::errors;
 use super::shards::id_of;
 use crate::codec::{KinesisError, Position, SequenceNumber};
 
@@ -32,7 +32,7 @@ pub(super) async fn position_of(
     shard: &ShardRow,
     position: Position<'_>,
 ) -> Result<u64, Failure> {
-    let fail = |error| refusal::of_route(error, stream);
+    let fail = |error| errors::from_route_error(error, stream);
     Ok(match position {
         Position::AtSequenceNumber(number) => {
             let number = number_in(cx, stream, shard, number)?;

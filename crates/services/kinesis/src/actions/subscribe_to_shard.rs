@@ -4,7 +4,7 @@
 use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
-use levada_broker::{Broker, RouteError, ShardRead, Stream, SubscriptionKey, SubscriptionRefused};
+use levada_broker::{Broker, RouteError, ShardRead, Stream, SubscribeError, SubscriptionKey};
 use levada_engine::RELEASE_FORMAT;
 use levada_engine::proto::ShardRow;
 use levada_host::encryption::Encryption;
@@ -19,7 +19,7 @@ use tracing::debug;
 
 use super::access::{Attached, check_access};
 use super::context::{Context, end_dry_run, is_usable};
-use super::{consumers, encryption, refusal, shards, start, trace};
+use super::{consumers, encryption, errors, shards, start, trace};
 use crate::codec::subscribe_to_shard::{exception, initial_response};
 use crate::codec::{
     ConsumerArn, KinesisError, KinesisErrorKind, SubscribeToShardEvent, SubscribeToShardRequest,
@@ -69,9 +69,9 @@ pub(super) async fn call(
         shard: shard.number,
     };
     let ended = cx.broker.begin_subscription(key).await;
-    let ended = ended.map_err(|refused| {
-        let (kind, message) = match refused {
-            SubscriptionRefused::TooSoon => (
+    let ended = ended.map_err(|error| {
+        let (kind, message) = match error {
+            SubscribeError::TooSoon => (
                 KinesisErrorKind::ResourceInUse,
                 format!(
                     "Another active subscription exists for this consumer: {}:{}:{}:{}",
@@ -81,7 +81,7 @@ pub(super) async fn call(
                     consumer.name,
                 ),
             ),
-            SubscriptionRefused::TooMany => {
+            SubscribeError::TooMany => {
                 (KinesisErrorKind::LimitExceeded, "Rate exceeded".to_owned())
             }
         };
@@ -330,7 +330,7 @@ impl Subscription {
         // If the stream can't be looked up now, the next event checks again.
         if let Ok(found) = self.broker.find_stream(account, region, name).await {
             let found = found.filter(|found| found.row.stream == self.stream.row.stream);
-            let gone = || refusal::no_such_shard(u64::from(self.shard.number), &self.stream);
+            let gone = || errors::no_such_shard(u64::from(self.shard.number), &self.stream);
             self.stream = found.ok_or_else(gone)?;
         }
         consumers::by_arn(&self.stream, &self.arn).map(|_| ())

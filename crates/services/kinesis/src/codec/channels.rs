@@ -229,7 +229,7 @@ impl Shape for CreateChannelRequest {
         violations.unquoted(|violations| self.check(violations));
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         reject_tables(self.s3_tables_destination_configuration.as_ref())?;
         tags::check(&self.tags)
     }
@@ -288,7 +288,7 @@ impl Shape for DeleteChannelRequest {
         check_arn(violations, &self.channel_arn);
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         self.channel().map(drop)
     }
 }
@@ -298,7 +298,7 @@ impl Shape for DescribeChannelRequest {
         check_arn(violations, &self.channel_arn);
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         self.channel().map(drop)
     }
 }
@@ -311,7 +311,7 @@ impl Shape for UpdateChannelRequest {
         });
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         reject_tables(self.s3_tables_destination_configuration.as_ref())?;
         self.channel().map(drop)
     }

@@ -41,7 +41,7 @@ impl Shape for RegisterStreamConsumerRequest {
         Some(StreamReference::of(None, self.stream_arn.as_deref()))
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         tags::check(&self.tags)
     }
 }
@@ -133,7 +133,7 @@ macro_rules! by_reference {
                     violations.stream_id(&self.stream_id);
                 }
 
-                fn refusal(&self) -> Result<(), KinesisError> {
+                fn check_arguments(&self) -> Result<(), KinesisError> {
                     self.consumer().map(|_| ())
                 }
             }

@@ -88,7 +88,7 @@ impl Shape for CreateStreamRequest {
         violations.text("streamName", &self.stream_name, &STREAM_NAME.required());
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         if let Some(mismatch) = self.mismatch() {
             return Err(KinesisError::invalid_argument(mismatch));
         }

@@ -48,7 +48,7 @@ stream_shape!(
         let number = &request.starting_sequence_number;
         violations.text("startingSequenceNumber", number, &SEQUENCE_NUMBER);
     },
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         self.position().map(|_| ())
     }
 );

@@ -152,7 +152,7 @@ impl Shape for ListShardsRequest {
         ))
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         self.filter().map(|_| ())
     }
 }

@@ -61,7 +61,7 @@ stream_shape!(
         violations.text("explicitHashKey", &request.explicit_hash_key, &HASH_KEY);
         violations.data("data", &request.data, RECORDS_BYTES_MAX);
     },
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         self.hash_key().map(|_| ())
     }
 );

@@ -91,7 +91,7 @@ stream_shape!(
             }
         }
     },
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         let records = self.records.as_deref().unwrap_or_default();
         for record in records {
             record.hash_key()?;

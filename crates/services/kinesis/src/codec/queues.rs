@@ -173,7 +173,7 @@ impl Shape for CreateQueueRequest {
         violations.unquoted(|violations| self.check(violations));
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         tags::check(&self.tags)
     }
 }

@@ -41,7 +41,7 @@ macro_rules! periods {
                     violations.required("retentionPeriodHours", &hours);
                     violations.int("retentionPeriodHours", hours, 1..=u32::MAX);
                 },
-                fn refusal(&self) -> Result<(), KinesisError> {
+                fn check_arguments(&self) -> Result<(), KinesisError> {
                     check(self.retention_period_hours)
                 }
             );

@@ -14,7 +14,7 @@ pub trait Shape {
     fn violations(&self, _: &mut Violations) {}
 
     /// Runs the checks beyond the model's constraints that do not depend on the stream.
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         Ok(())
     }
 
@@ -29,7 +29,7 @@ pub trait Shape {
         self.violations(&mut violations);
         violations.finish()?;
         self.stream().transpose()?;
-        self.refusal()
+        self.check_arguments()
     }
 }
 
@@ -137,7 +137,7 @@ macro_rules! queue_shape {
                 });
             }
 
-            fn refusal(&self) -> Result<(), crate::codec::KinesisError> {
+            fn check_arguments(&self) -> Result<(), crate::codec::KinesisError> {
                 self.queue().map(|_| ())
             }
         }

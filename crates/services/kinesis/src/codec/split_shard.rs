@@ -35,7 +35,7 @@ stream_shape!(
         let key = &request.new_starting_hash_key;
         violations.text("newStartingHashKey", key, &HASH_KEY.required());
     },
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         self.new_starting_hash_key().map(|_| ())
     }
 );

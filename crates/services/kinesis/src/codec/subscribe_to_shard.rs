@@ -81,7 +81,7 @@ impl Shape for SubscribeToShardRequest {
         violations.stream_id(&self.stream_id);
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         self.consumer()?;
         self.position().map(|_| ())
     }

@@ -24,7 +24,7 @@ stream_shape!(
         violations.required("tags", &request.tags);
         violations.tags(&request.tags);
     },
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         check(&self.tags)
     }
 );
@@ -104,7 +104,7 @@ impl Shape for TagResourceRequest {
         violations.stream_id(&self.stream_id);
     }
 
-    fn refusal(&self) -> Result<(), KinesisError> {
+    fn check_arguments(&self) -> Result<(), KinesisError> {
         check(&self.tags)
     }
 }

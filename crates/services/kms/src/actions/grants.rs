@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use levada_identity::{Page, Transaction};
-use levada_policy::iam::Refusal;
+use levada_policy::iam::Denial;
 use levada_types::{AccountId, Timestamp};
 
 use crate::call::{Call, Result, invalid, paging, stop_if_dry_run};
@@ -63,7 +63,7 @@ fn authorize_delegation(
     {
         return Ok(());
     }
-    Err(call.access_denied(key, Refusal::NOT_OPENED).into())
+    Err(call.access_denied(key, Denial::NOT_OPENED).into())
 }
 
 fn new_grant(call: &Call<'_>, key: &Key, input: &shapes::CreateGrantRequest) -> Result<Grant> {
@@ -250,7 +250,7 @@ fn parse_token(token: &str) -> Option<(String, String)> {
 }
 
 /// The grant determines who, besides the owner's root, may retire it. Policies can only deny that.
-fn authorize_retirement(call: &Call<'_>, key: &Key, grant: &Grant) -> Result<(), Refusal> {
+fn authorize_retirement(call: &Call<'_>, key: &Key, grant: &Grant) -> Result<(), Denial> {
     if call.is_unrestricted(key) || call.caller.is_reported() {
         return Ok(());
     }
@@ -260,7 +260,7 @@ fn authorize_retirement(call: &Call<'_>, key: &Key, grant: &Grant) -> Result<(),
     match call.evaluate(key, &key.policy) {
         Err(denial) if denial.is_explicit => Err(denial),
         _ if is_named => Ok(()),
-        _ => Err(Refusal::NOT_OPENED),
+        _ => Err(Denial::NOT_OPENED),
     }
 }
 

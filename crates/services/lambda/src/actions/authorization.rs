@@ -179,10 +179,10 @@ impl<'a> Authorizer<'a> {
         }
         // Other actions need permission on the function, but a Deny on the qualified ARN still applies.
         if !caller.is_reported()
-            && let Err(refusal) = access.check(caller, None, qualified)
-            && refusal.is_explicit
+            && let Err(denied) = access.check(caller, None, qualified)
+            && denied.is_explicit
         {
-            let message = denial(caller, qualified.action, qualified.resource, refusal);
+            let message = denial(caller, qualified.action, qualified.resource, denied);
             return Err(AwsError::access_denied(message));
         }
         access.permit(caller, unqualified)

@@ -69,13 +69,13 @@ impl<'a> Call<'a> {
         };
         // In report mode, the second check would report a request that the first allows.
         let checks_both = stream.is_none() && !self.caller.is_reported();
-        let refusal = match (check(&stream_arn), checks_both.then(|| check(&group_arn))) {
-            (Err(refusal), _) | (_, Some(Err(refusal))) if refusal.is_explicit => refusal,
+        let denied = match (check(&stream_arn), checks_both.then(|| check(&group_arn))) {
+            (Err(denied), _) | (_, Some(Err(denied))) if denied.is_explicit => denied,
             (Ok(()), _) | (_, Some(Ok(()))) => return Ok(()),
-            (Err(refusal), _) => refusal,
+            (Err(denied), _) => denied,
         };
         Err(ErrorKind::AccessDenied
-            .error(denial(self.caller, action, &stream_arn, refusal))
+            .error(denial(self.caller, action, &stream_arn, denied))
             .into())
     }
 
@@ -176,7 +176,7 @@ impl<'a> Call<'a> {
         };
         self.host
             .check_key(self.caller, &key_use)
-            .map_err(|refusal| ErrorKind::AccessDenied.error(refusal.message).into())
+            .map_err(|denied| ErrorKind::AccessDenied.error(denied.message).into())
     }
 }
 

@@ -54,7 +54,7 @@ async fn replace(call: Call<'_>, name: &str, new: Option<&Policy>) -> Result<(),
         .broker
         .change_document(Policy::key(account, region, name), edit);
     changed.await.map_err(|error| match error {
-        DocumentError::Refused(failure) => failure,
+        DocumentError::Rejected(failure) => failure,
         DocumentError::Route(error) => error.into(),
         full @ DocumentError::Full => limit_exceeded(full.to_string()),
     })

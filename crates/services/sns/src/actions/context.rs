@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use levada_broker::{Broker, RouteError, Topic};
 use levada_engine::Subscription;
-use levada_engine::proto::{CatalogRefusal, SubscriptionRow, TopicRow};
+use levada_engine::proto::{CatalogError, SubscriptionRow, TopicRow};
 use levada_host::auth::access::AccessRequest;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Caller, Failure, Host};
-use levada_policy::iam::Refusal;
+use levada_policy::iam::Denial;
 
-use super::{policy, refusal};
+use super::{errors, policy};
 use crate::codec::{SnsError, SubscriptionArn, TopicArn, is_shared_action};
 use crate::state::State;
 use crate::subscription_arn;
@@ -47,7 +47,9 @@ impl Context<'_> {
                 return Ok(topic);
             }
         } else if !is_shared_action(action) {
-            return Err(self.refused(action, arn, Refusal::NOT_OPENED).into());
+            return Err(self
+                .authorization_error(action, arn, Denial::NOT_OPENED)
+                .into());
         }
         // Boxed, so that it does not enlarge the future of every request.
         Box::pin(self.judged_topic(arn, action, keys)).await
@@ -67,7 +69,7 @@ impl Context<'_> {
             self.broker.catch_up_catalog().await?;
             allowed = self.evaluate(arn, action, keys).await?;
         }
-        allowed.map_err(|refusal| self.refused(action, arn, refusal).into())
+        allowed.map_err(|denial| self.authorization_error(action, arn, denial).into())
     }
 
     /// Returns the topic if `action` is allowed, or else the reason for the denial. Reads only the local catalog.
@@ -76,11 +78,11 @@ impl Context<'_> {
         arn: &TopicArn,
         action: &str,
         keys: &[(&str, &str)],
-    ) -> Result<Result<Arc<Topic>, Refusal>, RouteError> {
+    ) -> Result<Result<Arc<Topic>, Denial>, RouteError> {
         let (region, name) = (&arn.region, arn.name.as_str());
         let found = self.broker.find_topic(arn.account, region, name).await?;
         let Some(topic) = found else {
-            return Ok(Err(Refusal::NOT_OPENED));
+            return Ok(Err(Denial::NOT_OPENED));
         };
         let checked = self.check_topic(&topic, action, keys);
         Ok(checked.map(|()| topic))
@@ -92,7 +94,7 @@ impl Context<'_> {
         topic: &Topic,
         action: &str,
         keys: &[(&str, &str)],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Denial> {
         let caller = self.caller.account.to_string();
         // The caller's account. A topic's default policy allows only its owner, by a condition on this key.
         let mut all = vec![("aws:SourceOwner", caller.as_str())];
@@ -123,7 +125,7 @@ impl Context<'_> {
             tags: None,
         };
         let checked = self.host.access.check(self.caller, None, asked);
-        checked.map_err(|refusal| self.refused(action, arn, refusal))
+        checked.map_err(|denial| self.authorization_error(action, arn, denial))
     }
 
     /// Like `topic`, after catching up with the catalog leader. For actions that describe or update a topic.
@@ -159,11 +161,11 @@ impl Context<'_> {
                 .broker
                 .set_topic(row)
                 .await
-                .map_err(refusal::of_route)?
+                .map_err(errors::from_route_error)?
             {
                 Ok(after) => return Ok(after),
-                Err(CatalogRefusal::Changed) => {}
-                Err(other) => return Err(refusal::of_change(other, &before.row.name)),
+                Err(CatalogError::Changed) => {}
+                Err(other) => return Err(errors::from_catalog_error(other, &before.row.name)),
             }
         }
         // Every attempt conflicted with a concurrent update.
@@ -223,10 +225,10 @@ impl Context<'_> {
             let mut row = before.to_row();
             edit(&before, &mut row)?;
             let changed = self.broker.set_subscription(row, None).await;
-            match changed.map_err(refusal::of_route)? {
+            match changed.map_err(errors::from_route_error)? {
                 Ok(changed) => return Ok(changed.row),
-                Err(CatalogRefusal::Changed) => {}
-                Err(other) => return Err(refusal::of_change(other, "a subscription")),
+                Err(CatalogError::Changed) => {}
+                Err(other) => return Err(errors::from_catalog_error(other, "a subscription")),
             }
         }
         Err(SnsError::throttled().into())
@@ -238,16 +240,16 @@ impl Context<'_> {
         action: &str,
         resource: &impl std::fmt::Display,
     ) -> SnsError {
-        self.refused(action, resource, Refusal::NOT_OPENED)
+        self.authorization_error(action, resource, Denial::NOT_OPENED)
     }
 
-    fn refused(
+    fn authorization_error(
         &self,
         action: &str,
         resource: &impl std::fmt::Display,
-        refusal: Refusal,
+        denial: Denial,
     ) -> SnsError {
-        let why = |action: &str| refusal.words(action);
+        let why = |action: &str| denial.words(action);
         SnsError::not_authorized(&self.caller.arn(), action, resource, why)
     }
 }

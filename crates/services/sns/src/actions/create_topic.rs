@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::Topic;
-use levada_engine::proto::{CatalogRefusal, TopicRow};
+use levada_engine::proto::{CatalogError, TopicRow};
 use levada_host::Failure;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 use super::context::Context;
-use super::{encryption, policy, refusal};
+use super::{encryption, errors, policy};
 use crate::codec::{CreateTopicRequest, CreateTopicResponse, SnsError, TopicArn};
 use crate::topic::{DATA_PROTECTION, attributes_of};
 
@@ -43,8 +43,8 @@ async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<To
         match cx.broker.create_topic(row_of(request, &arn)?).await? {
             Ok(topic) => return Ok(topic),
             // Another request created the topic concurrently. The next attempt compares against it.
-            Err(CatalogRefusal::TopicExists) => {}
-            Err(other) => return Err(refusal::of_change(other, arn.name.as_str())),
+            Err(CatalogError::TopicExists) => {}
+            Err(other) => return Err(errors::from_catalog_error(other, arn.name.as_str())),
         }
     }
     Err(SnsError::throttled().into())

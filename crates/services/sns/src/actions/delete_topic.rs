@@ -1,12 +1,12 @@
 //! `DeleteTopic`. Succeeds if the topic does not exist. Fails for a topic with an archive, to prevent accidental
 //! message loss: its `ArchivePolicy` must be removed first.
 
-use levada_engine::proto::CatalogRefusal;
+use levada_engine::proto::CatalogError;
 use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::Context;
-use super::refusal;
+use super::errors;
 use crate::codec::{DeleteTopicRequest, NoResult, SnsError, SnsErrorKind};
 use crate::topic::attributes_for_publishing;
 
@@ -31,7 +31,7 @@ pub(super) async fn call(
         return Err(SnsError::new(SnsErrorKind::InvalidState, message).into());
     }
     match cx.broker.delete_topic(&topic).await? {
-        Ok(()) | Err(CatalogRefusal::NoSuchTopic) => Ok(NoResult {}),
-        Err(other) => Err(refusal::of_change(other, &topic.row.name)),
+        Ok(()) | Err(CatalogError::NoSuchTopic) => Ok(NoResult {}),
+        Err(other) => Err(errors::from_catalog_error(other, &topic.row.name)),
     }
 }

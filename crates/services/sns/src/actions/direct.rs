@@ -78,8 +78,8 @@ pub(super) async fn to_endpoint(
             publish_event(cx, &application, arn, failed(PushFailure::Gone)).await;
             publish_event(cx, &application, arn, Event::Updated).await;
         }
-        PushOutcome::Refused(why) => {
-            publish_event(cx, &application, arn, failed(PushFailure::Refused(why))).await;
+        PushOutcome::Rejected(why) => {
+            publish_event(cx, &application, arn, failed(PushFailure::Rejected(why))).await;
         }
         PushOutcome::Taken | PushOutcome::NotNow(_) => {}
     }
@@ -93,7 +93,7 @@ fn answer(outcome: PushOutcome, id: Uuid, parameter: &str) -> Result<PublishResp
             sequence_number: None,
         }),
         PushOutcome::Disabled => Err(SnsError::endpoint_disabled().into()),
-        PushOutcome::Refused(why) => Err(SnsError::invalid_because(parameter, &why).into()),
+        PushOutcome::Rejected(why) => Err(SnsError::invalid_because(parameter, &why).into()),
         PushOutcome::NotNow(why) => {
             let why = format!("The message cannot be delivered now: {why}");
             Err(SnsError::new(SnsErrorKind::InternalError, why).into())

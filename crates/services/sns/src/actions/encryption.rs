@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_broker::Topic;
-use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_MASTER_KEY};
+use levada_host::encryption::{KeyAccessError, KeyOperation, KeyProblem, KeyUse, NO_MASTER_KEY};
 
 use super::context::Context;
 use crate::codec::{SnsError, SnsErrorKind as Kind};
@@ -38,15 +38,15 @@ pub(super) fn check_key(cx: &Context<'_>, topic: &Topic) -> Result<(), SnsError>
         context: ("aws:sns:topicArn", &topic.arn()),
         operations: &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt],
     };
-    cx.host.check_key(cx.caller, &used).map_err(refused)
+    cx.host.check_key(cx.caller, &used).map_err(key_error)
 }
 
-fn refused(refusal: KeyRefusal) -> SnsError {
-    let kind = match refusal.problem {
+fn key_error(error: KeyAccessError) -> SnsError {
+    let kind = match error.problem {
         KeyProblem::NotFound => Kind::KmsNotFound,
         KeyProblem::AccessDenied => Kind::KmsAccessDenied,
         KeyProblem::Disabled => Kind::KmsDisabled,
         KeyProblem::InvalidState | KeyProblem::InvalidUsage => Kind::KmsInvalidState,
     };
-    SnsError::new(kind, refusal.message)
+    SnsError::new(kind, error.message)
 }

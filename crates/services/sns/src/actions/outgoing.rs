@@ -9,7 +9,7 @@ use levada_host::limits::PUBLISH_ATTEMPTS_MAX;
 use levada_wire::message::Uuid;
 
 use super::context::Context;
-use super::{encryption, refusal};
+use super::{encryption, errors};
 use crate::codec::{SnsError, TopicArn, sequence_number};
 use crate::publisher::{Message, Publisher};
 
@@ -34,7 +34,7 @@ pub(super) async fn publish(
         base_url: &cx.caller.link_url(&cx.host.options),
         trace: cx.caller.trace(),
         caller: Some(cx.caller),
-        refused: &cx.state.denied_by_queues,
+        denied: &cx.state.denied_by_queues,
     };
     for _ in 0..PUBLISH_ATTEMPTS_MAX {
         encryption::check_key(cx, &topic)?;
@@ -65,7 +65,7 @@ pub(super) async fn publish(
                 }
                 topic = now;
             }
-            Err(PublishError::Route(other)) => return Err(refusal::of_route(other)),
+            Err(PublishError::Route(other)) => return Err(errors::from_route_error(other)),
         }
     }
     Err(SnsError::throttled().into())

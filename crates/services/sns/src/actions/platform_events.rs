@@ -41,7 +41,7 @@ pub(super) enum PushFailure<'a> {
     /// The platform reported that the app was uninstalled.
     Gone,
     /// The platform rejected the message. Its `FailureType` is not verified against AWS.
-    Refused(&'a str),
+    Rejected(&'a str),
 }
 
 impl PushFailure<'_> {
@@ -52,7 +52,7 @@ impl PushFailure<'_> {
                 "InvalidPlatformToken",
                 "Platform token associated with the endpoint is not valid",
             ),
-            Self::Refused(why) => ("InvalidNotification", why),
+            Self::Rejected(why) => ("InvalidNotification", why),
         }
     }
 }

@@ -4,13 +4,13 @@
 
 use levada_broker::{Subscribed, Topic};
 use levada_engine::Catalog;
-use levada_engine::proto::{CatalogRefusal, SubscriptionRow};
+use levada_engine::proto::{CatalogError, SubscriptionRow};
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Failure, random};
 use levada_types::QueueArn;
 
 use super::context::Context;
-use super::{confirmation, large_messages, on_behalf, platforms, refusal, replay_policies};
+use super::{confirmation, errors, large_messages, on_behalf, platforms, replay_policies};
 use crate::codec::{
     PENDING_CONFIRMATION, PlatformEndpointArn, SnsError, SubscribeRequest, SubscribeResponse,
     SubscriptionAttributes, SubscriptionProtocol,
@@ -87,8 +87,8 @@ async fn subscribe(
         let delivery = (protocol != SubscriptionProtocol::Sqs).then(Catalog::implicit_attributes);
         let subscribed = cx.broker.subscribe(row.clone(), delivery).await;
         let subscribed = subscribed
-            .map_err(refusal::of_route)?
-            .map_err(|other| refusal::of_change(other, "a subscription"))?;
+            .map_err(errors::from_route_error)?
+            .map_err(|other| errors::from_catalog_error(other, "a subscription"))?;
         if !subscribed.existed {
             return Ok(subscribed);
         }
@@ -101,9 +101,9 @@ async fn subscribe(
         }
         let (number, version) = (found.subscription, found.version);
         let gone = cx.broker.unsubscribe(found.topic, number, version).await;
-        match gone.map_err(refusal::of_route)? {
-            Ok(()) | Err(CatalogRefusal::Changed | CatalogRefusal::NoSuchSubscription) => {}
-            Err(other) => return Err(refusal::of_change(other, "a subscription")),
+        match gone.map_err(errors::from_route_error)? {
+            Ok(()) | Err(CatalogError::Changed | CatalogError::NoSuchSubscription) => {}
+            Err(other) => return Err(errors::from_catalog_error(other, "a subscription")),
         }
     }
     // Every attempt conflicted with a concurrent update.

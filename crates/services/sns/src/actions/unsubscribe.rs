@@ -8,12 +8,12 @@
 use levada_broker::Topic;
 use levada_engine::Catalog;
 use levada_engine::Subscription;
-use levada_engine::proto::{CatalogRefusal, Replay, SubscriptionRow};
+use levada_engine::proto::{CatalogError, Replay, SubscriptionRow};
 use levada_host::{Failure, random};
 use tracing::debug;
 
 use super::context::Context;
-use super::{confirmation, refusal};
+use super::{confirmation, errors};
 use crate::codec::{NoResult, SubscriptionProtocol, UnsubscribeRequest};
 
 const ACTION: &str = "Unsubscribe";
@@ -38,7 +38,7 @@ pub(super) async fn call(
         return Err(cx.not_authorized(ACTION, &arn).into());
     }
     let gone = cx.broker.unsubscribe(row.topic, row.number, 0).await;
-    match gone.map_err(refusal::of_route)? {
+    match gone.map_err(errors::from_route_error)? {
         Ok(()) => {
             if must_notify(cx, &row)
                 && let Err(failure) = notify(cx, &topic, &row, &arn.to_string()).await
@@ -60,8 +60,8 @@ pub(super) async fn call(
             }
             Ok(NoResult {})
         }
-        Err(CatalogRefusal::NoSuchSubscription | CatalogRefusal::NoSuchTopic) => Ok(NoResult {}),
-        Err(other) => Err(refusal::of_change(other, "a subscription")),
+        Err(CatalogError::NoSuchSubscription | CatalogError::NoSuchTopic) => Ok(NoResult {}),
+        Err(other) => Err(errors::from_catalog_error(other, "a subscription")),
     }
 }
 
@@ -90,8 +90,8 @@ async fn notify(
     let delivery = Some(Catalog::implicit_attributes());
     let subscribed = cx.broker.subscribe(again, delivery).await;
     let subscribed = subscribed
-        .map_err(refusal::of_route)?
-        .map_err(|other| refusal::of_change(other, "a subscription"))?;
+        .map_err(errors::from_route_error)?
+        .map_err(|other| errors::from_catalog_error(other, "a subscription"))?;
     if subscribed.existed {
         // Another request has already resubscribed the endpoint.
         return Ok(());

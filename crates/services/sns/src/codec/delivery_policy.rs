@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::RetryPolicy;
 use super::attribute_error::{AttributeError, object};
 use super::delivery_sections::{
-    CONTENT_TYPE_DEFAULT, NAME, RequestPolicy, RetryPolicyInput, ThrottlePolicy, members, refuse,
-    section,
+    CONTENT_TYPE_DEFAULT, NAME, RequestPolicy, RetryPolicyInput, ThrottlePolicy, invalid_member,
+    members, section,
 };
 
 /// A subscription's delivery policy, as set.
@@ -148,7 +148,7 @@ impl TopicDeliveryPolicy {
             Some(Value::Bool(flag)) => *flag,
             Some(other) => other.as_str().and_then(yes_or_no).ok_or_else(|| {
                 let reason = "must be true or false";
-                refuse("http", "disableSubscriptionOverrides", reason)
+                invalid_member("http", "disableSubscriptionOverrides", reason)
             })?,
         };
         Ok(Some(Self {
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
     use crate::codec::delivery_sections::CONTENT_TYPES;
 
-    fn refusal(result: Result<impl std::fmt::Debug, AttributeError>) -> String {
+    fn error_message(result: Result<impl std::fmt::Debug, AttributeError>) -> String {
         result.unwrap_err().among_several().message.into_owned()
     }
 
@@ -259,7 +259,7 @@ mod tests {
     fn throttle_request_and_unknown_sections_are_validated() {
         let parse = |text: &str| DeliveryPolicy::parse(text);
         assert!(parse(r#"{"throttlePolicy":{"maxReceivesPerSecond":1}}"#).is_ok());
-        assert!(refusal(parse(r#"{"throttlePolicy":{"maxReceivesPerSecond":0}}"#)).ends_with(
+        assert!(error_message(parse(r#"{"throttlePolicy":{"maxReceivesPerSecond":0}}"#)).ends_with(
             "DeliveryPolicy: throttlePolicy.maxReceivesPerSecond must be greater than or equal to 1"
         ));
         for good in CONTENT_TYPES.iter().chain(&["text/plain; charset=UTF-8"]) {
@@ -269,7 +269,7 @@ mod tests {
         for bad in ["", "image/png", "text/plain; a=\\r\\nb"] {
             let text = format!("{{\"requestPolicy\":{{\"headerContentType\":\"{bad}\"}}}}");
             assert!(
-                refusal(parse(&text)).contains("not a supported content type"),
+                error_message(parse(&text)).contains("not a supported content type"),
                 "{bad}"
             );
         }
@@ -291,9 +291,9 @@ mod tests {
         ] {
             let expected =
                 format!("Invalid parameter: Attributes Reason: DeliveryPolicy: {reason}");
-            assert_eq!(refusal(parse(bad)), expected, "{bad}");
+            assert_eq!(error_message(parse(bad)), expected, "{bad}");
         }
-        let of_topic = |text: &str| refusal(TopicDeliveryPolicy::parse(text));
+        let of_topic = |text: &str| error_message(TopicDeliveryPolicy::parse(text));
         assert!(of_topic(r#"{"healthyRetryPolicy":{}}"#).ends_with("member: healthyRetryPolicy"));
         assert!(
             of_topic(r#"{"http":{"disableSubscriptionOverrides":"yes"}}"#)

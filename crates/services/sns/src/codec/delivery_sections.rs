@@ -122,7 +122,7 @@ impl RetryPolicyInput {
             Some(value) => {
                 let known = value.as_str().and_then(BackoffFunction::from_name);
                 let reason = "must be one of linear, arithmetic, geometric, exponential";
-                Some(known.ok_or_else(|| refuse(section, "backoffFunction", reason))?)
+                Some(known.ok_or_else(|| invalid_member(section, "backoffFunction", reason))?)
             }
         };
         let read = Self {
@@ -141,7 +141,7 @@ impl RetryPolicyInput {
                 ("numRetries", read.num_retries),
             ] {
                 if value.is_none() {
-                    return Err(refuse(section, name, "must be specified"));
+                    return Err(invalid_member(section, name, "must be specified"));
                 }
             }
         }
@@ -153,14 +153,14 @@ impl RetryPolicyInput {
         let policy = self.effective();
         if policy.max_delay_target_secs < policy.min_delay_target_secs {
             let reason = "must be greater than or equal to minDelayTarget";
-            return Err(refuse(section, "maxDelayTarget", reason));
+            return Err(invalid_member(section, "maxDelayTarget", reason));
         }
         let phases = policy.num_no_delay_retries
             + policy.num_min_delay_retries
             + policy.num_max_delay_retries;
         if policy.num_retries < phases {
             let reason = "must be greater than or equal to the total of numNoDelayRetries, numMinDelayRetries and numMaxDelayRetries";
-            return Err(refuse(section, "numRetries", reason));
+            return Err(invalid_member(section, "numRetries", reason));
         }
         // The limit is documented, but the message is not verified against AWS.
         if policy.total_delay_ms() > u64::from(DELIVERY_RETRY_SECS_MAX) * 1000 {
@@ -213,7 +213,7 @@ impl RequestPolicy {
         let header_content_type = match map.get(MEMBER) {
             None | Some(Value::Null) => return Ok(None),
             Some(Value::String(text)) => text.clone(),
-            Some(_) => return Err(refuse(section, MEMBER, "must be a string")),
+            Some(_) => return Err(invalid_member(section, MEMBER, "must be a string")),
         };
         let essence = header_content_type.split(';').next().unwrap_or("").trim();
         let is_printable = header_content_type
@@ -221,7 +221,7 @@ impl RequestPolicy {
             .all(|b| b == b' ' || b.is_ascii_graphic());
         if !is_printable || !CONTENT_TYPES.contains(&essence) {
             let reason = format!("[{header_content_type}] is not a supported content type");
-            return Err(refuse(section, MEMBER, &reason));
+            return Err(invalid_member(section, MEMBER, &reason));
         }
         Ok(Some(Self {
             header_content_type,
@@ -230,7 +230,7 @@ impl RequestPolicy {
 }
 
 /// The error for a member of `section`, or of the policy itself if `section` is empty.
-pub(super) fn refuse(section: &str, member: &str, reason: &str) -> AttributeError {
+pub(super) fn invalid_member(section: &str, member: &str, reason: &str) -> AttributeError {
     let dot = if section.is_empty() { "" } else { "." };
     AttributeError::new(NAME, format_args!("{section}{dot}{member} {reason}"))
 }
@@ -262,7 +262,7 @@ pub(super) fn section<'a>(
     match map.get(name) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::Object(section)) => Ok(Some(section)),
-        Some(_) => Err(refuse("", name, "must be a JSON object")),
+        Some(_) => Err(invalid_member("", name, "must be a JSON object")),
     }
 }
 
@@ -278,7 +278,7 @@ fn number(
         None | Some(Value::Null) => return Ok(None),
         Some(value) => value,
     };
-    let reject = |reason: &str| refuse(section, name, reason);
+    let reject = |reason: &str| invalid_member(section, name, reason);
     let written = value.as_str().and_then(|text| text.parse().ok());
     let number = value.as_f64().or(written).filter(|n| n.fract() == 0.0);
     let number = number.ok_or_else(|| reject("must be an integer"))?;
@@ -296,7 +296,7 @@ mod tests {
     use super::*;
     use crate::codec::DeliveryPolicy;
 
-    fn refusal(result: Result<impl std::fmt::Debug, AttributeError>) -> String {
+    fn error_message(result: Result<impl std::fmt::Debug, AttributeError>) -> String {
         result.unwrap_err().among_several().message.into_owned()
     }
 
@@ -375,7 +375,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                refusal(with(member, bad)),
+                error_message(with(member, bad)),
                 format!(
                     "Invalid parameter: Attributes Reason: DeliveryPolicy: healthyRetryPolicy.{member} {reason}"
                 )
@@ -391,17 +391,17 @@ mod tests {
             ))
         };
         assert!(
-            refusal(of(2, 1, 1, 0))
+            error_message(of(2, 1, 1, 0))
                 .ends_with("maxDelayTarget must be greater than or equal to minDelayTarget")
         );
         assert!(of(1, 2, 3, 3).is_ok());
         assert!(
-            refusal(of(1, 2, 3, 4))
+            error_message(of(1, 2, 3, 4))
                 .contains("numRetries must be greater than or equal to the total")
         );
         // 3 retries of 1,200 s are an hour.
         assert!(of(1200, 1200, 3, 0).is_ok());
-        assert!(refusal(of(1201, 1201, 3, 0)).ends_with("no more than 3600 seconds"));
+        assert!(error_message(of(1201, 1201, 3, 0)).ends_with("no more than 3600 seconds"));
         assert!(of(3600, 3600, 1, 0).is_ok());
     }
 }

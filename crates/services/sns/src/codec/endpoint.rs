@@ -91,46 +91,46 @@ impl SubscriptionProtocol {
 
     /// Checks that the endpoint is valid for this protocol and topic type.
     pub fn check_endpoint(self, endpoint: &str, fifo_topic: bool) -> Result<(), SnsError> {
-        let refuse = |what: &str| Err(SnsError::invalid_parameter(what));
+        let reject = |what: &str| Err(SnsError::invalid_parameter(what));
         match self {
             Self::Http | Self::Https => {
                 let scheme = endpoint.split_once("://").map(|(scheme, _)| scheme);
                 if !scheme.is_some_and(|s| s.eq_ignore_ascii_case(self.as_str())) {
-                    return refuse("Endpoint must match the specified protocol");
+                    return reject("Endpoint must match the specified protocol");
                 }
                 if !is_url(endpoint) {
-                    return refuse("Endpoint");
+                    return reject("Endpoint");
                 }
             }
-            Self::Email | Self::EmailJson if !is_email(endpoint) => return refuse("Email address"),
+            Self::Email | Self::EmailJson if !is_email(endpoint) => return reject("Email address"),
             Self::Sms if phone_number(endpoint).is_none() => {
                 let message = format!("Invalid SMS endpoint: {endpoint}");
                 let kind = super::SnsErrorKind::InvalidParameter;
                 return Err(SnsError::new(kind, message));
             }
             Self::Sqs if endpoint.parse::<levada_types::QueueArn>().is_err() => {
-                return refuse("SQS endpoint ARN");
+                return reject("SQS endpoint ARN");
             }
             Self::Sqs if endpoint.ends_with(".fifo") && !fifo_topic => {
                 // AWS repeats the "Invalid parameter" prefix.
-                return refuse(
+                return reject(
                     "Invalid parameter: Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS topics",
                 );
             }
             Self::Lambda if !arn::is_arn_of(endpoint, "lambda", "function:") => {
-                return refuse("Lambda endpoint ARN");
+                return reject("Lambda endpoint ARN");
             }
             Self::Firehose if !arn::is_arn_of(endpoint, "firehose", "deliverystream/") => {
-                return refuse("Firehose endpoint ARN");
+                return reject("Firehose endpoint ARN");
             }
             Self::Application if PlatformEndpointArn::parse(endpoint, "Endpoint").is_err() => {
-                return refuse(&format!("Application endpoint arn invalid:{endpoint}"));
+                return reject(&format!("Application endpoint arn invalid:{endpoint}"));
             }
             _ => {}
         }
         if fifo_topic && self != Self::Sqs {
             // The rule is documented, but the message is not verified against AWS.
-            return refuse(
+            return reject(
                 "Invalid parameter: Protocol Reason: Only SQS queues can be subscribed to FIFO topics",
             );
         }
@@ -197,9 +197,9 @@ mod tests {
 
     use SubscriptionProtocol as P;
 
-    fn refusal(protocol: P, endpoint: &str, fifo: bool) -> String {
-        let refused = protocol.check_endpoint(endpoint, fifo).unwrap_err();
-        refused.message.into_owned()
+    fn error_message(protocol: P, endpoint: &str, fifo: bool) -> String {
+        let error = protocol.check_endpoint(endpoint, fifo).unwrap_err();
+        error.message.into_owned()
     }
 
     #[test]
@@ -295,7 +295,7 @@ mod tests {
                 "Invalid parameter: Application endpoint arn invalid:invalid arn",
             ),
         ] {
-            assert_eq!(refusal(protocol, bad, false), message, "{bad}");
+            assert_eq!(error_message(protocol, bad, false), message, "{bad}");
         }
     }
 
@@ -305,7 +305,7 @@ mod tests {
             let endpoint = format!("arn:aws:sqs:us-east-1:000000000001:{queue}");
             assert_eq!(P::Sqs.check_endpoint(&endpoint, true), Ok(()));
         }
-        let message = refusal(P::Http, "http://example.com", true);
+        let message = error_message(P::Http, "http://example.com", true);
         assert!(message.ends_with("Only SQS queues can be subscribed to FIFO topics"));
     }
 

@@ -30,13 +30,13 @@ pub(super) fn check(attributes: &MessageAttributeMap) -> Result<(), SnsError> {
 }
 
 fn check_name(name: &str) -> Result<(), SnsError> {
-    let refuse = |message: &'static str| Err(SnsError::invalid_value(message));
+    let reject = |message: &'static str| Err(SnsError::invalid_value(message));
     if name.is_empty() {
         // Not verified against AWS.
-        return refuse("The request must contain non-empty message attribute names.");
+        return reject("The request must contain non-empty message attribute names.");
     }
     if name.len() > MESSAGE_ATTRIBUTE_NAME_LEN_MAX {
-        return refuse("Length of message attribute name must be less than 256 bytes.");
+        return reject("Length of message attribute name must be less than 256 bytes.");
     }
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
     if let Some(other) = name.chars().find(|&c| !is_allowed(c)) {
@@ -46,51 +46,51 @@ fn check_name(name: &str) -> Result<(), SnsError> {
         )));
     }
     if name.starts_with('.') {
-        return refuse("Invalid message attribute name starting with character '.' was found.");
+        return reject("Invalid message attribute name starting with character '.' was found.");
     }
     if name.ends_with('.') {
-        return refuse("Invalid message attribute name ending with character '.' was found.");
+        return reject("Invalid message attribute name ending with character '.' was found.");
     }
     if name.contains("..") {
-        return refuse("Message attribute name can not have successive '.' character.");
+        return reject("Message attribute name can not have successive '.' character.");
     }
     Ok(())
 }
 
 fn check_value(name: &str, value: &MessageAttributeValue) -> Result<(), SnsError> {
-    let refuse = |message: String| Err(SnsError::invalid_value(message));
+    let reject = |message: String| Err(SnsError::invalid_value(message));
     let data_type = &value.data_type;
     let base = base_type(data_type);
     let has_empty_label = data_type.strip_suffix('.') == Some(base);
     if has_empty_label || !matches!(base, "String" | "Number" | "Binary") {
-        return refuse(format!(
+        return reject(format!(
             "The message attribute '{name}' has an invalid message attribute type, the set of supported type prefixes is Binary, Number, and String."
         ));
     }
     if data_type.len() > MESSAGE_ATTRIBUTE_NAME_LEN_MAX {
         // Not verified against AWS.
-        return refuse("Length of message attribute type must be less than 256 bytes.".to_owned());
+        return reject("Length of message attribute type must be less than 256 bytes.".to_owned());
     }
     let (field, other_is_set) = match base {
         "Binary" => ("Binary", value.string_value.is_some()),
         _ => ("String", value.binary_value.is_some()),
     };
     if other_is_set {
-        return refuse(format!(
+        return reject(format!(
             "The message attribute '{name}' with type '{data_type}' must use field '{field}'."
         ));
     }
     if value.value_bytes().is_empty() {
-        return refuse(format!(
+        return reject(format!(
             "The message attribute '{name}' must contain non-empty message attribute value for message attribute type '{data_type}'."
         ));
     }
     // The message is not verified against AWS.
     match &value.string_value {
-        Some(text) if base == "Number" && !is_number(text) => refuse(format!(
+        Some(text) if base == "Number" && !is_number(text) => reject(format!(
             "Could not cast message attribute '{name}' value to number."
         )),
-        Some(text) if data_type == "String.Array" && !is_array(text) => refuse(format!(
+        Some(text) if data_type == "String.Array" && !is_array(text) => reject(format!(
             "The message attribute '{name}' with type 'String.Array' must be a JSON array of strings, numbers, booleans and null."
         )),
         _ => Ok(()),
@@ -123,7 +123,7 @@ mod tests {
         }
     }
 
-    fn refusal(name: &str, value: MessageAttributeValue) -> String {
+    fn error_message(name: &str, value: MessageAttributeValue) -> String {
         let map = MessageAttributeMap::from([(name.to_owned(), value)]);
         check(&map).unwrap_err().to_string()
     }
@@ -162,7 +162,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                refusal(bad, s()),
+                error_message(bad, s()),
                 format!("ParameterValueInvalid: {message}")
             );
         }
@@ -214,15 +214,15 @@ mod tests {
                 "Could not cast message attribute 'attr1' value to number.".to_owned(),
             ),
         ] {
-            let refused = refusal("attr1", bad.clone());
+            let error = error_message("attr1", bad.clone());
             assert_eq!(
-                refused,
+                error,
                 format!("ParameterValueInvalid: {message}"),
                 "{bad:?}"
             );
         }
         for bad in ["x", "{}", "[[1]]", r#"[{"a":1}]"#, "[1,]"] {
-            assert!(refusal("attr1", string("String.Array", bad)).contains("JSON array"));
+            assert!(error_message("attr1", string("String.Array", bad)).contains("JSON array"));
         }
     }
 }

@@ -33,12 +33,12 @@ impl<'a> Messages<'a> {
             // Not verified against AWS.
             Some(_) => return Err(SnsError::invalid_parameter("MessageStructure")),
         }
-        let refuse =
+        let reject =
             |why: &str| SnsError::invalid_parameter(format_args!("Message Structure - {why}"));
         let Texts(texts) = levada_wire::protocol::tree::from_slice(message.as_bytes())
-            .map_err(|_| refuse("JSON message body failed to parse"))?;
+            .map_err(|_| reject("JSON message body failed to parse"))?;
         if needs_default && !texts.contains_key(DEFAULT) {
-            return Err(refuse("No default entry in JSON message body"));
+            return Err(reject("No default entry in JSON message body"));
         }
         Ok(Self::ByProtocol(texts))
     }

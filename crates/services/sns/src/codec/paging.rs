@@ -31,7 +31,7 @@ mod tests {
         );
         assert_eq!(decode_token(None).unwrap(), None);
         assert_eq!(decode_token(Some("")).unwrap(), None);
-        let refused = decode_token(Some("!")).unwrap_err();
-        assert_eq!(refused.message, "Invalid parameter: NextToken");
+        let error = decode_token(Some("!")).unwrap_err();
+        assert_eq!(error.message, "Invalid parameter: NextToken");
     }
 }

@@ -125,7 +125,7 @@ fn check_name(name: &str) -> Result<(), SnsError> {
 
 /// The error reasons are not verified against AWS.
 fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
-    let refuse = |reason: &str| Err(invalid(name, reason));
+    let reject = |reason: &str| Err(invalid(name, reason));
     match Name::from_name(name).ok_or_else(|| unknown(name))? {
         Name::Enabled => check_flag(name, value),
         // An empty value removes these attributes.
@@ -133,7 +133,7 @@ fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
         Name::SuccessFeedbackRoleArn | Name::FailureFeedbackRoleArn
             if !arn::is_arn_of(value, "iam", "role/") =>
         {
-            refuse("must be the ARN of an IAM role")
+            reject("must be the ARN of an IAM role")
         }
         Name::EventDeliveryFailure
         | Name::EventEndpointCreated
@@ -141,10 +141,10 @@ fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
         | Name::EventEndpointUpdated
             if TopicArn::parse(value, name).is_err() =>
         {
-            refuse("must be the ARN of a topic")
+            reject("must be the ARN of a topic")
         }
         Name::SuccessFeedbackSampleRate if !matches!(value.parse::<u32>(), Ok(0..=100)) => {
-            refuse("must be an integer between 0 and 100")
+            reject("must be an integer between 0 and 100")
         }
         _ => Ok(()),
     }

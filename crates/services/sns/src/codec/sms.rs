@@ -167,16 +167,16 @@ impl Shape for SetSMSAttributesRequest {
     }
 
     fn check(&self) -> Result<(), SnsError> {
-        let refuse = |message| Err(SnsError::new(SnsErrorKind::InvalidParameter, message));
+        let reject = |message| Err(SnsError::new(SnsErrorKind::InvalidParameter, message));
         for (name, value) in &self.attributes {
             match Name::from_name(name) {
-                None => return refuse(format!("{name} is not a valid attribute")),
+                None => return reject(format!("{name} is not a valid attribute")),
                 // This is AWS's message for an invalid value, including its spelling.
                 Some(Name::DefaultSenderID) if !is_setting(Name::DefaultSenderID, value) => {
-                    return refuse("DefaultSendID is not a valid attribute".to_owned());
+                    return reject("DefaultSendID is not a valid attribute".to_owned());
                 }
                 Some(known) if !is_setting(known, value) => {
-                    return refuse(format!("{name} is invalid"));
+                    return reject(format!("{name} is invalid"));
                 }
                 Some(_) => {}
             }

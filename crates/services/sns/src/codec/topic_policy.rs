@@ -71,19 +71,19 @@ fn is_action(name: &str) -> bool {
 /// Validates a policy and returns its stored form. It must be a JSON object with statements that contain only topic
 /// actions.
 pub(super) fn read(text: &str) -> Result<String, AttributeError> {
-    let refuse = |reason: &'static str| AttributeError::Invalid(reason.into());
+    let reject = |reason: &'static str| AttributeError::Invalid(reason.into());
     if text.len() > TOPIC_POLICY_BYTES_MAX {
         // Not verified against AWS.
-        return Err(refuse("Policy Error: the policy is too long"));
+        return Err(reject("Policy Error: the policy is too long"));
     }
     // AWS gives no further detail for an unparsable policy.
-    let statements = Statements::parse(text).ok_or_else(|| refuse("Policy Error: null"))?;
+    let statements = Statements::parse(text).ok_or_else(|| reject("Policy Error: null"))?;
     if statements.len() == 0 || !statements.iter().all(Value::is_object) {
-        return Err(refuse("Policy Error: null"));
+        return Err(reject("Policy Error: null"));
     }
     if statements.len() > TOPIC_POLICY_STATEMENTS_MAX {
         // Not verified against AWS.
-        return Err(refuse("Policy Error: too many statements"));
+        return Err(reject("Policy Error: too many statements"));
     }
     let in_scope = |action: &Value| {
         let Some((service, name)) = action.as_str().and_then(|text| text.split_once(':')) else {
@@ -98,10 +98,10 @@ pub(super) fn read(text: &str) -> Result<String, AttributeError> {
             Some(action) => in_scope(action),
         };
         if !all {
-            return Err(refuse(OUT_OF_SCOPE));
+            return Err(reject(OUT_OF_SCOPE));
         }
         if !names_accounts(statement) {
-            return Err(refuse(NO_PRINCIPAL));
+            return Err(reject(NO_PRINCIPAL));
         }
     }
     Ok(statements.into_answered(text))
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn invalid_topic_policy_is_rejected() {
-        let refused = |text: &str| match read(text).unwrap_err() {
+        let error_of = |text: &str| match read(text).unwrap_err() {
             AttributeError::Invalid(reason) => reason.into_owned(),
             AttributeError::Unknown(name) => panic!("{name}"),
         };
@@ -274,11 +274,11 @@ mod tests {
             r#"{"Statement":[]}"#,
             r#"{"Statement":["a"]}"#,
         ] {
-            assert_eq!(refused(bad), "Policy Error: null", "{bad}");
+            assert_eq!(error_of(bad), "Policy Error: null", "{bad}");
         }
         for bad in ["*", "SNS:*", "sqs:SendMessage", "SNS:CreateTopic"] {
             let policy = json!({"Statement": {"Effect": "Allow", "Action": bad}}).to_string();
-            assert_eq!(refused(&policy), OUT_OF_SCOPE, "{bad}");
+            assert_eq!(error_of(&policy), OUT_OF_SCOPE, "{bad}");
         }
         for good in ["sns:publish", "SNS:Subscribe"] {
             let policy = json!({"Statement": [{"Effect": "Allow", "Action": [good]}]}).to_string();
@@ -291,7 +291,7 @@ mod tests {
         };
         for bad in ["123", "arn:aws:iam::123:root", "arn:aws:iam::*:root"] {
             for principal in [json!({"AWS": bad}), json!({"AWS": ["000000000002", bad]})] {
-                assert_eq!(refused(&of(&principal)), NO_PRINCIPAL, "{bad}");
+                assert_eq!(error_of(&of(&principal)), NO_PRINCIPAL, "{bad}");
             }
         }
         for good in [

@@ -284,7 +284,7 @@ impl PartitionInbox {
         match self.dead_letter_queue().await? {
             DeadLetterQueue::NotConfigured => {
                 let reason = match why {
-                    GiveUp::Refused => DropReason::Rejected,
+                    GiveUp::Rejected => DropReason::Rejected,
                     GiveUp::Exhausted => DropReason::RetriesExhausted,
                 };
                 let arn = self.known().topic.arn();

@@ -107,12 +107,12 @@ impl Deliveries {
     pub(crate) async fn fan_out(
         &self,
         host: &Host,
-        refused: &AtomicU64,
+        denied: &AtomicU64,
         page_max: usize,
     ) -> Infallible {
         FanOuts {
             host,
-            refused,
+            denied,
             page_max,
             waiting: &self.waiting,
             backlog: &self.pending_fan_outs,

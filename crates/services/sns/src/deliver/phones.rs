@@ -52,7 +52,7 @@ pub(crate) enum PushOutcome {
     /// The attempt failed, and a retry may succeed.
     NotNow(String),
     /// The attempt failed permanently.
-    Refused(String),
+    Rejected(String),
     /// The app was uninstalled; the endpoint was disabled.
     Disabled,
 }
@@ -121,7 +121,7 @@ fn outcome(report: Report) -> PushOutcome {
             PushOutcome::Taken
         }
         (_, Fate::Disable) => PushOutcome::Disabled,
-        (Verdict::Never, _) => PushOutcome::Refused(report.detail),
+        (Verdict::Never, _) => PushOutcome::Rejected(report.detail),
         (Verdict::Retry | Verdict::NotTried, _) => PushOutcome::NotNow(report.detail),
     }
 }

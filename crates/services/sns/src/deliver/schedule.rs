@@ -21,7 +21,7 @@ use crate::limits::{REPEAT_SPAN_MAX, REPEAT_WAIT_MIN, SOCKET_BUSY_DELAY};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum GiveUp {
     /// The endpoint rejected the message permanently.
-    Refused,
+    Rejected,
     /// The policy allows no further attempt.
     Exhausted,
 }
@@ -30,7 +30,7 @@ impl GiveUp {
     /// One word, for dead letters and logs.
     pub(super) const fn as_str(self) -> &'static str {
         match self {
-            Self::Refused => "refused",
+            Self::Rejected => "refused",
             Self::Exhausted => "exhausted",
         }
     }
@@ -71,7 +71,7 @@ impl Schedule {
         let is_sent_twice = report.verdict == Verdict::Unsure && !self.knows_repeats;
         match report.verdict {
             Verdict::Delivered => return Next::Done,
-            Verdict::Never => return Next::GiveUp(GiveUp::Refused),
+            Verdict::Never => return Next::GiveUp(GiveUp::Rejected),
             Verdict::NotTried => return Next::Later(SOCKET_BUSY_DELAY),
             Verdict::Retry | Verdict::Unsure => {}
         }
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(next(1, Report::delivered(Some(200), "")), Next::Done);
         assert_eq!(
             next(1, Report::never(Some(403), "")),
-            Next::GiveUp(GiveUp::Refused)
+            Next::GiveUp(GiveUp::Rejected)
         );
         let busy = Next::Later(SOCKET_BUSY_DELAY);
         assert_eq!(next(1, Report::not_tried("busy")), busy);

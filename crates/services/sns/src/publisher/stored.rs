@@ -100,7 +100,7 @@ impl Publisher<'_> {
 /// Sends a stored message to a page of subscriptions. Returns whether the cursor advanced.
 pub(crate) async fn send_page(
     host: &Host,
-    refused: &AtomicU64,
+    denied: &AtomicU64,
     pending: &PendingFanOut,
     page: &FanOutPage,
     record: &Record,
@@ -135,7 +135,7 @@ pub(crate) async fn send_page(
         base_url: &request.base_url,
         trace: &request.trace,
         caller: None,
-        refused,
+        denied,
     };
     let topic = &page.audience.topic;
     let wanted = filters::narrowed_page(

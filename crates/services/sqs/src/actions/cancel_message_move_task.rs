@@ -3,7 +3,7 @@
 use levada_host::Failure;
 
 use super::context::Context;
-use super::refusal;
+use super::errors;
 use crate::codec::paging::TaskHandle;
 use crate::codec::{CancelMessageMoveTaskRequest, CancelMessageMoveTaskResponse, SqsError};
 
@@ -25,7 +25,7 @@ pub(super) async fn call(
         .filter(|task| task.source == source.id.0);
     let task = task.ok_or_else(TaskHandle::not_running)?;
     let cancelled = cx.broker.cancel_move_task(task.task).await?;
-    let row = cancelled.map_err(|refusal| refusal::of_queue(refusal, &source.name))?;
+    let row = cancelled.map_err(|error| errors::from_catalog_error(error, &source.name))?;
     Ok(CancelMessageMoveTaskResponse {
         approximate_number_of_messages_moved: row.moved,
     })

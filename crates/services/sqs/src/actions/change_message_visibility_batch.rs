@@ -32,7 +32,7 @@ pub(super) async fn call(
             }
             Err(e) => answer
                 .failed
-                .push(BatchResultErrorEntry::refused(entry.id, &e)),
+                .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
     if changes.is_empty() {
@@ -59,7 +59,7 @@ pub(super) async fn call(
             Ok(()) => answer.successful.push(IdEntry { id: entry.id }),
             Err(e) => answer
                 .failed
-                .push(BatchResultErrorEntry::refused(entry.id, &e)),
+                .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
     Ok(answer)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use levada_broker::{Broker, Queue};
 use levada_host::auth::access::AccessRequest;
 use levada_host::{Caller, Failure, Host};
-use levada_policy::iam::Refusal;
+use levada_policy::iam::Denial;
 use levada_types::QueueArn;
 
 use super::policy;
@@ -74,8 +74,8 @@ impl Context<'_> {
 
     /// Authorizes the action against this version of the queue.
     pub(super) fn permit(&self, queue: &Queue) -> Result<(), SqsError> {
-        self.check(queue).map_err(|refusal| {
-            let why = |action: &str| refusal.words(action);
+        self.check(queue).map_err(|denial| {
+            let why = |action: &str| denial.words(action);
             SqsError::access_denied(
                 &self.caller.arn(),
                 self.action.permission().unwrap_or(self.action).name(),
@@ -85,12 +85,12 @@ impl Context<'_> {
         })
     }
 
-    fn check(&self, queue: &Queue) -> Result<(), Refusal> {
+    fn check(&self, queue: &Queue) -> Result<(), Denial> {
         let action = match self.action.permission() {
             Some(action) => action,
             None if queue.account == self.caller.account => self.action,
             // No policy can grant this action to another account.
-            None => return Err(Refusal::NOT_OPENED),
+            None => return Err(Denial::NOT_OPENED),
         };
         let asked = AccessRequest {
             action: action.in_policies(),

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use levada_broker::Queue;
-use levada_engine::proto::{CatalogRefusal, CreateQueue};
+use levada_engine::proto::{CatalogError, CreateQueue};
 use levada_host::Failure;
 use levada_types::QueueName;
 use levada_types::limits::ACCOUNT_QUEUES_MAX;
 
 use super::context::{Context, attributes_of};
-use super::{encryption, policy, redrive, refusal};
+use super::{encryption, errors, policy, redrive};
 use crate::codec::{
     CreateQueueRequest, CreateQueueResponse, QueueAttributeName, QueueAttributes, SqsError,
     SqsErrorKind,
@@ -50,7 +50,7 @@ pub(super) async fn create(
     };
     let mut created = cx.broker.create_queue(command.clone()).await?;
     let own_encryption = QueueAttributeName::SqsManagedSseEnabled.as_str();
-    if matches!(created, Err(CatalogRefusal::ExistsWithOtherAttributes))
+    if matches!(created, Err(CatalogError::ExistsWithOtherAttributes))
         && !cx.host.encryption().may_be_claimed()
         && attributes.verbatim.remove(own_encryption).is_some()
     {
@@ -60,10 +60,10 @@ pub(super) async fn create(
     }
     match created {
         Ok(queue) => Ok(queue),
-        Err(CatalogRefusal::ExistsWithOtherAttributes) => {
+        Err(CatalogError::ExistsWithOtherAttributes) => {
             find_equivalent(cx, &name, &attributes).await
         }
-        Err(refusal) => Err(refusal::of_queue(refusal, &name)),
+        Err(error) => Err(errors::from_catalog_error(error, &name)),
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) async fn call(
             }
             Err(e) => answer
                 .failed
-                .push(BatchResultErrorEntry::refused(entry.id, &e)),
+                .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
     if claims.is_empty() {
@@ -47,7 +47,7 @@ pub(super) async fn call(
             Ok(()) => answer.successful.push(IdEntry { id: entry.id }),
             Err(e) => answer
                 .failed
-                .push(BatchResultErrorEntry::refused(entry.id, &e)),
+                .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
     Ok(answer)

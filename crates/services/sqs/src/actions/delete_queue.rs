@@ -3,12 +3,12 @@
 use levada_host::Failure;
 
 use super::context::Context;
-use super::refusal;
+use super::errors;
 use crate::codec::{DeleteQueueRequest, Empty};
 
 pub(super) async fn call(cx: &Context<'_>, request: DeleteQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;
     let deleted = cx.broker.delete_queue(&queue).await?;
-    deleted.map_err(|refusal| refusal::of_queue(refusal, &queue.name))?;
+    deleted.map_err(|error| errors::from_catalog_error(error, &queue.name))?;
     Ok(Empty {})
 }

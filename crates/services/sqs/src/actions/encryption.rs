@@ -1,7 +1,7 @@
 //! Checks for a queue's encryption attributes and its KMS key.
 
 use levada_broker::Queue;
-use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_MASTER_KEY};
+use levada_host::encryption::{KeyAccessError, KeyOperation, KeyProblem, KeyUse, NO_MASTER_KEY};
 use levada_host::{Caller, Host};
 
 use crate::codec::{QueueAttributeName as Name, QueueAttributes, SqsError, SqsErrorKind as Kind};
@@ -63,16 +63,16 @@ pub(crate) fn check_key(
         context: ("aws:sqs:arn", &queue.arn),
         operations,
     };
-    host.check_key(caller, &used).map_err(refused)
+    host.check_key(caller, &used).map_err(key_error)
 }
 
-fn refused(refusal: KeyRefusal) -> SqsError {
-    let kind = match refusal.problem {
+fn key_error(error: KeyAccessError) -> SqsError {
+    let kind = match error.problem {
         KeyProblem::NotFound => Kind::KmsNotFound,
         KeyProblem::AccessDenied => Kind::KmsAccessDenied,
         KeyProblem::Disabled => Kind::KmsDisabled,
         KeyProblem::InvalidState => Kind::KmsInvalidState,
         KeyProblem::InvalidUsage => Kind::KmsInvalidKeyUsage,
     };
-    SqsError::new(kind, refusal.message)
+    SqsError::new(kind, error.message)
 }

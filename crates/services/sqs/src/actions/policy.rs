@@ -1,13 +1,13 @@
 //! Validates a queue's policy, and updates it for `AddPermission` and `RemovePermission`.
 
-use levada_engine::proto::CatalogRefusal;
+use levada_engine::proto::CatalogError;
 use levada_host::Failure;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_policy::iam::Policy;
 use levada_types::QueueArn;
 
 use super::context::{Context, arn_of};
-use super::refusal;
+use super::errors;
 use crate::codec::SqsError;
 
 /// The queue attribute that holds the policy.
@@ -47,8 +47,8 @@ pub(super) async fn change(
             .await?
         {
             Ok(_) => return Ok(()),
-            Err(CatalogRefusal::Changed) => {}
-            Err(refusal) => return Err(refusal::of_queue(refusal, &queue.name)),
+            Err(CatalogError::Changed) => {}
+            Err(error) => return Err(errors::from_catalog_error(error, &queue.name)),
         }
     }
     // Every attempt conflicted with a concurrent update.

@@ -3,7 +3,7 @@
 use levada_host::Failure;
 
 use super::context::Context;
-use super::refusal;
+use super::errors;
 use crate::codec::{Empty, PurgeQueueRequest};
 
 pub(super) async fn call(cx: &Context<'_>, request: PurgeQueueRequest) -> Result<Empty, Failure> {
@@ -15,6 +15,6 @@ pub(super) async fn call(cx: &Context<'_>, request: PurgeQueueRequest) -> Result
         return Ok(Empty {});
     }
     let purged = cx.broker.purge_queue(&queue).await?;
-    purged.map_err(|refusal| refusal::of_queue(refusal, &queue.name))?;
+    purged.map_err(|error| errors::from_catalog_error(error, &queue.name))?;
     Ok(Empty {})
 }

@@ -3,7 +3,7 @@
 use levada_host::Failure;
 
 use super::context::{Context, arn_of, attributes_of};
-use super::{encryption, policy, redrive, refusal};
+use super::{encryption, errors, policy, redrive};
 use crate::codec::{Empty, SetQueueAttributesRequest};
 
 pub(super) async fn call(
@@ -20,6 +20,6 @@ pub(super) async fn call(
         .broker
         .set_queue_attributes(&queue, changes.verbatim, None)
         .await?;
-    changed.map_err(|refusal| refusal::of_queue(refusal, &queue.name))?;
+    changed.map_err(|error| errors::from_catalog_error(error, &queue.name))?;
     Ok(Empty {})
 }

@@ -6,7 +6,7 @@ use levada_host::Failure;
 
 use super::context::Context;
 use super::encryption::{self, TO_RECEIVE, TO_SEND};
-use super::refusal;
+use super::errors;
 use crate::codec::paging::TaskHandle;
 use crate::codec::{SqsError, StartMessageMoveTaskRequest, StartMessageMoveTaskResponse};
 
@@ -71,7 +71,7 @@ pub(super) async fn call(
         destination_arn: request.destination_arn.unwrap_or_default(),
     };
     let started = cx.broker.start_move_task(command).await?;
-    let task = started.map_err(|refusal| refusal::of_queue(refusal, &source.name))?;
+    let task = started.map_err(|error| errors::from_catalog_error(error, &source.name))?;
     Ok(StartMessageMoveTaskResponse {
         task_handle: TaskHandle {
             task: Some(task.task),

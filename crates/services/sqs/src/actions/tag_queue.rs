@@ -3,12 +3,12 @@
 use levada_host::Failure;
 
 use super::context::Context;
-use super::refusal;
+use super::errors;
 use crate::codec::{Empty, TagQueueRequest};
 
 pub(super) async fn call(cx: &Context<'_>, request: TagQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;
     let tagged = cx.broker.tag_queue(&queue, request.tags).await?;
-    tagged.map_err(|refusal| refusal::of_queue(refusal, &queue.name))?;
+    tagged.map_err(|error| errors::from_catalog_error(error, &queue.name))?;
     Ok(Empty {})
 }

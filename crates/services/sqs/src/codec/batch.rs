@@ -50,7 +50,7 @@ pub(super) fn triage<T>(
     entries.retain(|entry| {
         nth += 1;
         check(entry, nth)
-            .map_err(|e| failed.push(BatchResultErrorEntry::refused(id(entry), &e)))
+            .map_err(|e| failed.push(BatchResultErrorEntry::from_error(id(entry), &e)))
             .is_ok()
     });
     (entries, failed)

@@ -105,7 +105,7 @@ fn has_reserved_prefix(name: &str) -> bool {
 }
 
 fn check_value(owner: Owner, name: &str, value: &MessageAttributeValue) -> Result<(), SqsError> {
-    let refuse = |message: String| Err(SqsError::invalid_parameter(message));
+    let reject = |message: String| Err(SqsError::invalid_parameter(message));
     let owner = owner.as_str();
     let data_type = &value.data_type;
     if value.string_list_values.is_some() || value.binary_list_values.is_some() {
@@ -117,24 +117,24 @@ fn check_value(owner: Owner, name: &str, value: &MessageAttributeValue) -> Resul
         usize::from(value.string_value.is_some()) + usize::from(value.binary_value.is_some());
     if data_type.is_empty() {
         let what = if values == 0 { "value" } else { "type" };
-        return refuse(format!(
+        return reject(format!(
             "The message {owner} attribute '{name}' must contain a non-empty message attribute {what}."
         ));
     }
     let base = base_type(data_type);
     // A custom label may follow the dot, but must not be empty.
     if !matches!(base, "String" | "Number" | "Binary") || data_type.ends_with('.') {
-        return refuse(format!(
+        return reject(format!(
             "The type of message {owner} attribute '{name}' is invalid. You must use only the following supported type prefixes: Binary, Number, String."
         ));
     }
     if data_type.len() > MESSAGE_ATTRIBUTE_NAME_LEN_MAX {
-        return refuse(format!(
+        return reject(format!(
             "Message {owner} attribute type must be shorter than 256 bytes."
         ));
     }
     if values == 2 {
-        return refuse(format!(
+        return reject(format!(
             "Message {owner} attribute '{name}' must have a single value."
         ));
     }
@@ -143,21 +143,21 @@ fn check_value(owner: Owner, name: &str, value: &MessageAttributeValue) -> Resul
         _ => ("String", value.string_value.is_some()),
     };
     if values == 1 && !is_set {
-        return refuse(format!(
+        return reject(format!(
             "Message {owner} attribute '{name}' with type '{data_type}' must use field '{field}'."
         ));
     }
     if value.value_bytes().is_empty() {
-        return refuse(format!(
+        return reject(format!(
             "Message {owner} attribute '{name}' must contain a non-empty value of type '{data_type}'."
         ));
     }
     match (base, &value.string_value) {
-        ("Number", Some(text)) if !is_number(text) => refuse(format!(
+        ("Number", Some(text)) if !is_number(text) => reject(format!(
             "Can't cast the value of message {owner} attribute '{name}' to a number."
         )),
         // Not verified against AWS.
-        ("String", Some(text)) if !is_message_text(text) => refuse(format!(
+        ("String", Some(text)) if !is_message_text(text) => reject(format!(
             "Invalid characters found in message {owner} attribute '{name}'. Valid unicode characters are {VALID_CHARACTERS}"
         )),
         _ => Ok(()),

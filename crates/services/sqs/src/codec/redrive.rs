@@ -23,7 +23,7 @@ pub struct RedrivePolicy {
 impl RedrivePolicy {
     /// Parses the attribute value.
     pub fn parse(text: &str) -> Result<Self, SqsError> {
-        let refuse = |reason: &str| SqsError::invalid_value(text, "RedrivePolicy", reason);
+        let reject = |reason: &str| SqsError::invalid_value(text, "RedrivePolicy", reason);
         let Ok(Value::Object(map)) = levada_wire::protocol::tree::from_slice(text.as_bytes())
         else {
             let reason = "Redrive policy is not a valid JSON map.";
@@ -36,12 +36,12 @@ impl RedrivePolicy {
             let reason = format!("Redrive policy does not contain mandatory attribute: {name}.");
             map.get(name)
                 .filter(|value| !value.is_null())
-                .ok_or_else(|| refuse(&reason))
+                .ok_or_else(|| reject(&reason))
         };
         let count = mandatory("maxReceiveCount")?;
         let target = mandatory("deadLetterTargetArn")?;
         if map.len() > 2 {
-            return Err(refuse(
+            return Err(reject(
                 "Only following attributes are supported: [deadLetterTargetArn, maxReceiveCount].",
             ));
         }
@@ -49,7 +49,7 @@ impl RedrivePolicy {
         let dead_letter_target = target.parse().map_err(|_| {
             let other_service =
                 target.starts_with("arn:") && target.split(':').nth(2) != Some("sqs");
-            refuse(if other_service {
+            reject(if other_service {
                 "Only SQS queues are valid resources for deadLetterTargetArn."
             } else {
                 "Invalid value for deadLetterTargetArn."
@@ -65,7 +65,7 @@ impl RedrivePolicy {
             .filter(|n| (1..=MAX_RECEIVE_COUNT_MAX).contains(n))
             .ok_or_else(|| {
                 let shown = count.as_str().map_or_else(|| count.to_string(), str::to_owned);
-                refuse(&format!(
+                reject(&format!(
                     "Invalid value for maxReceiveCount: {shown}, valid values are from 1 to {MAX_RECEIVE_COUNT_MAX} both inclusive."
                 ))
             })?;
@@ -137,7 +137,7 @@ impl RedriveAllowPolicy {
                 "Amazon SQS can't create the redrive allow policy, as it\u{2019}s in an unsupported format.",
             )
         };
-        let refuse = |reason: &str| {
+        let reject = |reason: &str| {
             let reason = format!("Amazon SQS can't create the redrive allow policy. {reason}");
             SqsError::invalid_value(text, "RedriveAllowPolicy", &reason)
         };
@@ -154,17 +154,17 @@ impl RedriveAllowPolicy {
         };
         let sources = document.source_queue_arns.unwrap_or_default();
         if permission == RedrivePermission::ByQueue && sources.is_empty() {
-            return Err(refuse(
+            return Err(reject(
                 "When you specify the byQueue permission type, you must also specify one or more sourceQueueArns values.",
             ));
         }
         if permission != RedrivePermission::ByQueue && !sources.is_empty() {
-            return Err(refuse(
+            return Err(reject(
                 "To specify one or more source queue ARNs, you must set redrivePermission to byQueue.",
             ));
         }
         if sources.len() > REDRIVE_ALLOW_SOURCES_MAX {
-            return Err(refuse(
+            return Err(reject(
                 "The maximum number of source queue ARNs you can specify is 10.",
             ));
         }

@@ -61,7 +61,7 @@ impl Call<'_> {
                 edit(row).map(|row| (row.clone(), row))
             });
         changed.await.map_err(|error| match error {
-            DocumentError::Refused(error) => error.into(),
+            DocumentError::Rejected(error) => error.into(),
             DocumentError::Route(error) => error.into(),
             DocumentError::Full => ErrorKind::ParameterLimitExceeded
                 .error(error.to_string())

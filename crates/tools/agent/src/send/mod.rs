@@ -40,7 +40,7 @@ struct Outage {
 }
 
 /// The rejected records of a request.
-struct Refused {
+struct Rejected {
     /// Their indexes in the call.
     indexes: Vec<usize>,
     /// The first reason.
@@ -105,8 +105,8 @@ impl Sender {
                     self.end_outage();
                     return true;
                 }
-                Ok(Some(refused)) => {
-                    let is_left = |index: &usize| refused.indexes.contains(index);
+                Ok(Some(rejected)) => {
+                    let is_left = |index: &usize| rejected.indexes.contains(index);
                     let (left, done): (Vec<_>, Vec<_>) = records
                         .into_iter()
                         .enumerate()
@@ -118,7 +118,7 @@ impl Sender {
                         self.count_sent(&done);
                     }
                     Counters::add(&self.counters.retried, records.len());
-                    (refused.why, refused.is_throttled)
+                    (rejected.why, rejected.is_throttled)
                 }
                 Err(e) => {
                     Counters::add(&self.counters.retried, 1);
@@ -135,7 +135,7 @@ impl Sender {
     }
 
     /// Sends one request. Returns `None` if no record was rejected.
-    async fn call(&mut self, records: &[&Record]) -> Result<Option<Refused>, Error> {
+    async fn call(&mut self, records: &[&Record]) -> Result<Option<Rejected>, Error> {
         match &self.target {
             Target::Stream(stream) => stream::put(&self.broker, stream, records).await,
             Target::DeliveryStream(stream) => stream::deliver(&self.broker, stream, records).await,

@@ -6,7 +6,7 @@ use levada_client::{Client, Error, JsonService, Request};
 use serde::Serialize;
 use serde_json::json;
 
-use super::{Refused, shortened};
+use super::{Rejected, shortened};
 use crate::batch::Record;
 use crate::limits::{QUEUE_BATCH_BYTES_MAX, QUEUE_ENTRIES_MAX};
 
@@ -60,7 +60,7 @@ pub(super) async fn send(
     broker: &Client,
     url: &str,
     records: &[&Record],
-) -> Result<Option<Refused>, Error> {
+) -> Result<Option<Rejected>, Error> {
     let entries = records.iter().enumerate().map(|(index, record)| Entry {
         id: index.to_string(),
         message_body: body(&record.data),
@@ -93,7 +93,7 @@ pub(super) async fn send(
     let said = |key: &str| first.and_then(|entry| entry[key].as_str()).unwrap_or("");
     let code = said("Code");
     let mut codes = entries("Failed").iter().filter_map(|e| e["Code"].as_str());
-    Ok(Some(Refused {
+    Ok(Some(Rejected {
         why: format!(
             "SendMessageBatch rejected {} of {} messages: {code}: {}",
             indexes.len(),

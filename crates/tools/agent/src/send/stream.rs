@@ -6,7 +6,7 @@ use levada_client::{Client, Error, JsonService, Request, Response};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Refused, shortened};
+use super::{Rejected, shortened};
 use crate::batch::Record;
 
 /// The error code of a record that was over its shard's limits.
@@ -44,7 +44,7 @@ pub(super) async fn deliver(
     broker: &Client,
     stream: &str,
     records: &[&Record],
-) -> Result<Option<Refused>, Error> {
+) -> Result<Option<Rejected>, Error> {
     let entries = records.iter().map(|record| Delivered {
         data: STANDARD.encode(&record.data),
     });
@@ -58,7 +58,7 @@ pub(super) async fn deliver(
     let response = broker
         .send(&Request::json(JsonService::Firehose, action, body)?)
         .await?;
-    refused(action, &response, "RequestResponses", records.len())
+    rejected_records(action, &response, "RequestResponses", records.len())
 }
 
 /// Sends one PutRecords request.
@@ -66,7 +66,7 @@ pub(super) async fn put(
     broker: &Client,
     stream: &str,
     records: &[&Record],
-) -> Result<Option<Refused>, Error> {
+) -> Result<Option<Rejected>, Error> {
     let entries = records.iter().map(|record| Entry {
         data: STANDARD.encode(&record.data),
         // Stream records always have a key.
@@ -82,36 +82,36 @@ pub(super) async fn put(
     let response = broker
         .send(&Request::json(JsonService::Kinesis, action, body)?)
         .await?;
-    refused(action, &response, "Records", records.len())
+    rejected_records(action, &response, "Records", records.len())
 }
 
 /// Returns the records that a response rejects.
-fn refused(
+fn rejected_records(
     action: &str,
     response: &Response,
     member: &str,
     count: usize,
-) -> Result<Option<Refused>, Error> {
+) -> Result<Option<Rejected>, Error> {
     let answer: Value = response.json()?;
     let results = answer[member].as_array().map_or(&[][..], Vec::as_slice);
     if results.len() != count {
         return Err(response.unexpected());
     }
-    let refused = results.iter().enumerate();
-    let mut refused = refused.filter_map(|(index, result)| {
+    let rejected = results.iter().enumerate();
+    let mut rejected = rejected.filter_map(|(index, result)| {
         let code = result["ErrorCode"].as_str()?;
         Some((index, code, result["ErrorMessage"].as_str().unwrap_or("")))
     });
-    let Some((first, code, message)) = refused.next() else {
+    let Some((first, code, message)) = rejected.next() else {
         return Ok(None);
     };
     let mut indexes = vec![first];
     let mut is_throttled = code == THROTTLED;
-    for (index, code, _) in refused {
+    for (index, code, _) in rejected {
         indexes.push(index);
         is_throttled &= code == THROTTLED;
     }
-    Ok(Some(Refused {
+    Ok(Some(Rejected {
         why: format!(
             "{action} rejected {} of {count} records: {code}: {}",
             indexes.len(),

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::Chart;
 use super::query::{Metric, Query, fetch};
 use super::range::{Window, heading};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::{View, parse};
 use crate::words;
 
@@ -36,7 +36,7 @@ struct Definition {
     datapoints_to_alarm: Option<u64>,
 }
 
-pub(crate) async fn section(view: &View<'_>, name: &str) -> Result<Markup, Refusal> {
+pub(crate) async fn section(view: &View<'_>, name: &str) -> Result<Markup, PageError> {
     let request = json!({ "AlarmNames": [name], "AlarmTypes": ["MetricAlarm", "CompositeAlarm"] });
     let mut response: Response = parse(
         view.call("GraniteServiceVersion20100801.DescribeAlarms", request)

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::Series;
 use super::range::Window;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::{View, parse};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -86,7 +86,7 @@ pub(crate) async fn fetch(
     view: &View<'_>,
     window: Window,
     queries: &[Query],
-) -> Result<Vec<Series>, Refusal> {
+) -> Result<Vec<Series>, PageError> {
     let request =
         json!({ "MetricDataQueries": queries, "StartTime": window.start, "EndTime": window.end });
     let response: Response = parse(

@@ -14,7 +14,7 @@ use maud::Markup;
 
 pub(crate) use self::field::{Field, Kind, Row, decode_rows, encode_rows};
 use crate::api::Attributes;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::indent::indented;
 use crate::notice::Notice;
 use crate::request::Members;
@@ -38,12 +38,12 @@ pub(crate) enum Outcome {
 pub(crate) enum Stop {
     /// The form was not submitted, or a field is invalid.
     Display,
-    Failed(Refusal),
+    Failed(PageError),
 }
 
-impl From<Refusal> for Stop {
-    fn from(refusal: Refusal) -> Self {
-        Self::Failed(refusal)
+impl From<PageError> for Stop {
+    fn from(error: PageError) -> Self {
+        Self::Failed(error)
     }
 }
 
@@ -108,8 +108,8 @@ impl<'a> Form<'a> {
     pub(crate) async fn edit(
         &mut self,
         title: &str,
-        stored: impl Future<Output = Result<Attributes, Refusal>>,
-    ) -> Result<(), Refusal> {
+        stored: impl Future<Output = Result<Attributes, PageError>>,
+    ) -> Result<(), PageError> {
         self.stored = Some(if self.input.is_some() {
             Attributes::new()
         } else {
@@ -282,11 +282,11 @@ impl<'a> Form<'a> {
     }
 
     /// The field that caused an API error. AWS's errors identify a parameter only in their message.
-    fn field_of(&self, refusal: &Refusal) -> Option<&'static str> {
-        if self.is_destructive || !matches!(refusal.status, 400 | 404 | 409 | 413) {
+    fn field_of(&self, error: &PageError) -> Option<&'static str> {
+        if self.is_destructive || !matches!(error.status, 400 | 404 | 409 | 413) {
             return None;
         }
-        let message = field::normalize(&refusal.why);
+        let message = field::normalize(&error.why);
         let fields = self
             .controls
             .iter()
@@ -298,7 +298,7 @@ impl<'a> Form<'a> {
             .max();
         let primary = fields
             .clone()
-            .find(|field| field.is_primary && refusal.status != 404);
+            .find(|field| field.is_primary && error.status != 404);
         best.map(|(_, name)| name)
             .or(primary.map(|field| field.name))
     }

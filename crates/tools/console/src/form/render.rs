@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::{Control, Form, Kind, Row, decode_rows};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{copied, token};
 use crate::words;
 
@@ -16,17 +16,17 @@ impl Form<'_> {
     }
 
     /// Renders the form after a failed API call.
-    pub(crate) fn render_failure(&mut self, refusal: &Refusal) -> Markup {
-        let message = words::capital(&words::beginning(&refusal.why, ERROR_CHARS_MAX));
-        if let Some(name) = self.field_of(refusal) {
+    pub(crate) fn render_failure(&mut self, failure: &PageError) -> Markup {
+        let message = words::capital(&words::beginning(&failure.why, ERROR_CHARS_MAX));
+        if let Some(name) = self.field_of(failure) {
             self.reject(name, message);
             return self.render();
         }
         html! {
             div.reason role="alert" data-refused {
-                p.what { @if refusal.status == 403 { "Access denied" } @else { "Request failed" } }
+                p.what { @if failure.status == 403 { "Access denied" } @else { "Request failed" } }
                 p { bdi { (message) } }
-                @if refusal.is_silence() { p { "The request may still have taken effect. Check before you retry." } }
+                @if failure.is_silence() { p { "The request may still have taken effect. Check before you retry." } }
             }
             (self.render())
         }

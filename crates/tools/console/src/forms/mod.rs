@@ -22,7 +22,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use maud::html;
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Form, FormResult, Outcome, Stop};
 use crate::layout::Page;
 use crate::navigation;
@@ -40,7 +40,7 @@ pub(crate) enum Response {
 type Handler<'f> = BoxFuture<'f, FormResult>;
 
 /// Displays or submits a form. Returns `None` if the request is not for one of these forms.
-pub(crate) async fn handle(view: &View<'_>, path: &[&str]) -> Option<Result<Response, Refusal>> {
+pub(crate) async fn handle(view: &View<'_>, path: &[&str]) -> Option<Result<Response, PageError>> {
     let (list, name) = match *path {
         [list] => (list, None),
         [list, name] => (list, Some(name)),
@@ -68,10 +68,10 @@ pub(crate) async fn handle(view: &View<'_>, path: &[&str]) -> Option<Result<Resp
         Ok(Outcome::Repeatable(result)) => (200, html! { (result) (form.render()) }),
         Ok(Outcome::Final(result)) => (200, result),
         Err(Stop::Display) => (if input.is_some() { 400 } else { 200 }, form.render()),
-        Err(Stop::Failed(refusal)) if form.is_declared() => {
-            (refusal.status, form.render_failure(&refusal))
+        Err(Stop::Failed(error)) if form.is_declared() => {
+            (error.status, form.render_failure(&error))
         }
-        Err(Stop::Failed(refusal)) => return Some(Err(refusal)),
+        Err(Stop::Failed(error)) => return Some(Err(error)),
     };
     let page = Page {
         title: form.heading().to_owned(),

@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use super::identity::NAME;
 use crate::api::{self, IAM, Params};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Field, Form, FormResult};
 use crate::notice::Notice;
 use crate::resources::iam::{self, Entities, ITEMS_MAX, IdentityType};
@@ -57,7 +57,7 @@ pub(super) async fn create(form: &mut Form<'_>) -> FormResult {
 }
 
 /// The IDs of a policy's versions other than the default, oldest first.
-async fn old_versions(view: &View<'_>, arn: &str) -> Result<Vec<String>, Refusal> {
+async fn old_versions(view: &View<'_>, arn: &str) -> Result<Vec<String>, PageError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Response {
@@ -81,7 +81,7 @@ async fn old_versions(view: &View<'_>, arn: &str) -> Result<Vec<String>, Refusal
     Ok(ids)
 }
 
-async fn delete_version(view: &View<'_>, arn: &str, id: &str) -> Result<(), Refusal> {
+async fn delete_version(view: &View<'_>, arn: &str, id: &str) -> Result<(), PageError> {
     IAM.run(
         view,
         "DeletePolicyVersion",
@@ -249,7 +249,7 @@ async fn put_inline(
     name: &str,
     policy: &str,
     document: &str,
-) -> Result<(), Refusal> {
+) -> Result<(), PageError> {
     let params = kind
         .named(name)
         .with("PolicyName", policy)

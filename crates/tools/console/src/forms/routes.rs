@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::Handler;
 use crate::api::{self, DYNAMODB, EVENTS};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Form, FormResult, Outcome};
 use crate::notice::Notice;
 use crate::pages::troubles::said_with_code;
@@ -50,7 +50,11 @@ struct Used {
 }
 
 /// A change is never based on cached routes.
-async fn load<T: DeserializeOwned>(view: &View<'_>, list: &str, name: &str) -> Result<T, Refusal> {
+async fn load<T: DeserializeOwned>(
+    view: &View<'_>,
+    list: &str,
+    name: &str,
+) -> Result<T, PageError> {
     view.ask_slow(&format!("{list}/show"), json!({ "name": name }))
         .await
 }
@@ -118,7 +122,7 @@ async fn switch(form: &mut Form<'_>, list: &str, name: &str, switch: Switch) -> 
             plan.len(),
             words::capital(&error.why)
         );
-        return Err(Refusal { why, ..*error }.into());
+        return Err(PageError { why, ..*error }.into());
     }
     if notes.is_empty() {
         return form.redirect(&[list, name], Notice::SAVED);
@@ -131,7 +135,7 @@ async fn switch(form: &mut Form<'_>, list: &str, name: &str, switch: Switch) -> 
     )
 }
 
-async fn send(view: &View<'_>, route: &Route, request: &StateRequest) -> Result<(), Refusal> {
+async fn send(view: &View<'_>, route: &Route, request: &StateRequest) -> Result<(), PageError> {
     let builder = Request::builder()
         .method(request.method)
         .uri(&request.path)

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::api::{Attributes, EVENTS};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Field, Form, FormResult, Outcome};
 use crate::navigation::qualifiers;
 use crate::notice::Notice;
@@ -57,7 +57,7 @@ struct Entry {
 }
 
 /// Calls a batch action with one entry. These actions report a failed entry in a successful response.
-async fn call_batch(view: &View<'_>, action: &str, input: Value) -> Result<Entry, Refusal> {
+async fn call_batch(view: &View<'_>, action: &str, input: Value) -> Result<Entry, PageError> {
     let mut response: BatchResponse = EVENTS.call(view, action, input).await?;
     let mut entry = response.entries.pop().unwrap_or_default();
     let Some(code) = entry.error_code.take() else {
@@ -68,13 +68,13 @@ async fn call_batch(view: &View<'_>, action: &str, input: Value) -> Result<Entry
         "InternalException" | "InternalFailure" => 500,
         _ => 400,
     };
-    Err(Refusal {
+    Err(PageError {
         status,
         why: entry.error_message.unwrap_or(code),
     })
 }
 
-async fn stored(view: &View<'_>, name: &str) -> Result<Attributes, Refusal> {
+async fn stored(view: &View<'_>, name: &str) -> Result<Attributes, PageError> {
     let rule = rule::describe(view, name).await?;
     Ok(values([
         ("EventPattern", rule.event_pattern.unwrap_or_default()),
@@ -88,7 +88,7 @@ async fn stored(view: &View<'_>, name: &str) -> Result<Attributes, Refusal> {
     ]))
 }
 
-async fn put_rule(view: &View<'_>, name: &str, mut members: Attributes) -> Result<(), Refusal> {
+async fn put_rule(view: &View<'_>, name: &str, mut members: Attributes) -> Result<(), PageError> {
     members.retain(|_, value| !value.is_empty());
     members.extend(values([
         ("Name", name.to_owned()),

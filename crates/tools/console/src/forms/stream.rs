@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::api::KINESIS;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Field, Form, FormResult, Kind, Outcome};
 use crate::notice::Notice;
 use crate::resources::STREAM;
@@ -40,7 +40,7 @@ pub(super) async fn create(form: &mut Form<'_>) -> FormResult {
 }
 
 /// Returns the stream's summary once the stream is active, or after the last poll.
-async fn wait_until_active(view: &View<'_>, name: &str) -> Result<Summary, Refusal> {
+async fn wait_until_active(view: &View<'_>, name: &str) -> Result<Summary, PageError> {
     for _ in 1..POLLS_MAX {
         let summary = stream::summary(view, name).await?;
         if summary.stream_status == "ACTIVE" {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::api::{Attributes, Params, SNS};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Field, Form, FormResult};
 use crate::notice::Notice;
 use crate::request::Members;
@@ -128,7 +128,7 @@ pub(super) async fn confirm(form: &mut Form<'_>, topic: &str) -> FormResult {
     form.redirect(&["topics", topic], Notice::CONFIRMED)
 }
 
-fn selected(view: &View<'_>, topic: &str) -> Result<Params, Refusal> {
+fn selected(view: &View<'_>, topic: &str) -> Result<Params, PageError> {
     Ok(Params::of(
         "SubscriptionArn",
         &format!("{}:{}", TOPIC.arn(view, topic), view.item()?),

@@ -5,12 +5,12 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use super::topics::later;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty, time};
 use crate::view::View;
 use crate::words;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let alarms = view
         .ask::<AlarmList>("alarms/list", json!({ "after": view.query.get("after") }))
         .await?;
@@ -63,7 +63,7 @@ fn state(alarm: &Alarm) -> Markup {
     }
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let details = view
         .or_before(
             name,

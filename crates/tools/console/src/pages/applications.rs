@@ -7,7 +7,7 @@ use serde_json::json;
 use super::components::{age, figure, tile};
 use super::result;
 use super::topics::later;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::words;
@@ -17,7 +17,7 @@ const OUTPUTS_MAX: usize = 3;
 /// Maximum recent operations that a page lists.
 const OPERATIONS_MAX: usize = 8;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let after = view.query.get("after");
     let asked = view.ask::<ApplicationList>("applications/list", json!({ "after": after }));
     let found = view.or_before("applications", asked).await?;
@@ -61,7 +61,7 @@ fn since(view: &View<'_>, one: &Application) -> maud::Markup {
     age(since.map(|since_ms| view.now_ms.saturating_sub(since_ms)))
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let asked = view.ask::<ApplicationDetails>("applications/show", json!({ "name": name }));
     let found = view
         .or_before(&format!("application {name}"), asked)

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::header;
 use crate::api::{self, Params, decode_xml};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, empty};
 use crate::navigation::breadcrumbs;
 use crate::request::Answer;
@@ -46,7 +46,7 @@ struct Bucket {
     creation_date: String,
 }
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let prefix = view.query.get("q");
     let query = Params::of("max-buckets", &PAGE_SIZE.to_string())
         .optional("prefix", prefix)
@@ -54,12 +54,12 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let command = view.aws(&["s3", "ls"]);
     let list: BucketList = match s3::get(view, "", &query.encode()).await {
         // The node uses an external object store.
-        Err(refusal) if refusal.status == 501 => {
+        Err(error) if error.status == 501 => {
             return Ok(Page::new(
                 "Buckets",
                 "buckets",
                 command,
-                html! { h1 { "Buckets" } (empty(&refusal.why, &[])) },
+                html! { h1 { "Buckets" } (empty(&error.why, &[])) },
             ));
         }
         response => decode_xml(&response?)?,
@@ -99,7 +99,7 @@ struct Entry {
     last_modified: String,
 }
 
-pub(crate) async fn one(view: &View<'_>, bucket: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, bucket: &str) -> Result<Page, PageError> {
     let [folder, search] = ["prefix", "q"].map(|name| view.query.get(name).unwrap_or_default());
     let query = Params::of("list-type", "2")
         .with("delimiter", "/")
@@ -181,12 +181,12 @@ async fn read(
     bucket: &str,
     key: &str,
     bytes_max: u64,
-) -> Result<(Response<Bytes>, u64), Refusal> {
+) -> Result<(Response<Bytes>, u64), PageError> {
     let request = api::s3_object(Method::GET, bucket, key)
         .header(RANGE, format!("bytes=0-{}", bytes_max - 1));
     let response = match api::send(view, request, Bytes::new()).await {
         // An empty object satisfies no range.
-        Err(refusal) if refusal.status == 416 => {
+        Err(error) if error.status == 416 => {
             api::send(view, api::s3_object(Method::GET, bucket, key), Bytes::new()).await?
         }
         response => response?,
@@ -208,7 +208,7 @@ fn preview(bytes: &[u8]) -> Option<&str> {
     text.ok().filter(|text| !text.contains('\0'))
 }
 
-pub(crate) async fn object(view: &View<'_>, bucket: &str) -> Result<Page, Refusal> {
+pub(crate) async fn object(view: &View<'_>, bucket: &str) -> Result<Page, PageError> {
     let key = view.item()?;
     let (response, size) = read(view, bucket, key, PREVIEW_BYTES_MAX).await?;
     let name = key.rsplit('/').find(|name| !name.is_empty()).unwrap_or(key);
@@ -246,10 +246,10 @@ pub(crate) async fn object(view: &View<'_>, bucket: &str) -> Result<Page, Refusa
 }
 
 /// The content type is fixed, so that a browser never renders an object in the console's origin.
-pub(crate) async fn download(view: &View<'_>, bucket: &str) -> Result<Answer, Refusal> {
+pub(crate) async fn download(view: &View<'_>, bucket: &str) -> Result<Answer, PageError> {
     let (response, size) = read(view, bucket, view.item()?, TRANSFER_BYTES_MAX).await?;
     if size > TRANSFER_BYTES_MAX {
-        return Err(Refusal {
+        return Err(PageError {
             status: 400,
             why: format!(
                 "the console downloads at most {}. Use aws s3 cp",
@@ -327,7 +327,7 @@ fn notification_table(view: &View<'_>, all: &Notifications) -> Markup {
     )
 }
 
-pub(crate) async fn settings(view: &View<'_>, bucket: &str) -> Result<Page, Refusal> {
+pub(crate) async fn settings(view: &View<'_>, bucket: &str) -> Result<Page, PageError> {
     let notifications: Notifications = decode_xml(&s3::get(view, bucket, "notification").await?)?;
     let policy = s3::policy(view, bucket).await;
     let policy = policy.map(|policy| {

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::View;
 use crate::words;
 
@@ -27,8 +27,8 @@ pub(crate) fn tile(name: &str, value: &Markup, more: &Markup) -> Markup {
 }
 
 /// The error that replaces a section that failed to load.
-pub(crate) fn refused(what: &str, refusal: &Refusal) -> Markup {
-    html! { p.refused { strong { (what) " could not be loaded: " } (refusal.why) } }
+pub(crate) fn section_error(what: &str, error: &PageError) -> Markup {
+    html! { p.refused { strong { (what) " could not be loaded: " } (error.why) } }
 }
 
 /// The links to the pages of a long list. `page` begins at 1.

@@ -9,11 +9,11 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::components::{age, figure, freshness, pager, refused};
+use super::components::{age, figure, freshness, pager, section_error};
 use super::find;
 use super::queue::{position_segment, times};
 use super::queues::growth;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, empty, token};
 use crate::reason::{self, Reason};
 use crate::redrive::{self, Submission};
@@ -29,7 +29,7 @@ const OF_GROUP: usize = 5;
 const BODY_CHARS_MAX: usize = 160;
 
 /// All dead-letter queues, the fullest first.
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let list = inventory::load(view, "waiting", true).await?;
     let body = html! {
         h1 { "Dead-letter queues" }
@@ -112,8 +112,8 @@ fn groups(peeked: &Peek) -> Vec<Group<'_>> {
 pub(crate) async fn page(
     view: &View<'_>,
     name: &str,
-    error: Option<&Refusal>,
-) -> Result<Page, Refusal> {
+    error: Option<&PageError>,
+) -> Result<Page, PageError> {
     let input = Submission::new(view, error);
     let question = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });
     let tasks = json!({ "SourceArn": view.queue_arn(name), "MaxResults": 3 });
@@ -143,7 +143,7 @@ pub(crate) async fn page(
         @match &peeked {
             Ok(peeked) if !peeked.messages.is_empty() => { (find::form(view, find::QUEUE, name)) (grouped(view, name, peeked, count, &input)) }
             Ok(_) => { (empty("This dead-letter queue has no available messages.", &[])) }
-            Err(refusal) => { (refused("Messages", refusal)) }
+            Err(failure) => { (section_error("Messages", failure)) }
         }
         (input.error(&["some", "delete"]))
     };
@@ -337,7 +337,7 @@ fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Messa
 }
 
 /// Executes a form of this page, and returns the redirect URL.
-pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, Refusal> {
+pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, PageError> {
     let mut input = Submission::new(view, None);
     if input.selected.iter().any(|id| !id.contains(':')) {
         let request = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });

@@ -8,13 +8,13 @@ use serde_json::json;
 use super::components::{age, figure, tile};
 use super::topics::later;
 use crate::chart;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, empty, token};
 use crate::request::Members;
 use crate::view::View;
 use crate::words;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let streams = view
         .ask::<DeliveryStreamList>("firehose/list", json!({ "after": view.query.get("after") }))
         .await?;
@@ -48,7 +48,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     })
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let details = view
         .or_before(
             name,
@@ -98,7 +98,11 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     })
 }
 
-pub(crate) async fn change(view: &View<'_>, name: &str, form: &Members) -> Result<String, Refusal> {
+pub(crate) async fn change(
+    view: &View<'_>,
+    name: &str,
+    form: &Members,
+) -> Result<String, PageError> {
     if form.get("do") == Some("flush") {
         view.ask::<DeliveryStreamDetails>("firehose/flush", json!({ "name": name }))
             .await?;

@@ -6,7 +6,7 @@ use maud::html;
 use super::components::tile;
 use super::routes;
 use super::troubles::said_with_code;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, time};
 use crate::view::View;
 use crate::widgets::{link, table, text};
@@ -17,7 +17,7 @@ const REMOTES: &str = "remotes";
 /// The characters of a URL in a list.
 const URL_CHARS_MAX: usize = 120;
 
-pub(crate) async fn destinations(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn destinations(view: &View<'_>) -> Result<Page, PageError> {
     let list: ApiDestinationList = routes::load_list(view, DESTINATIONS).await?;
     let rows = list.api_destinations.iter().map(|destination| {
         let (name, usage) = (&destination.name, &destination.usage);
@@ -39,7 +39,7 @@ pub(crate) async fn destinations(view: &View<'_>) -> Result<Page, Refusal> {
     Ok(routes::list_page(view, title, &rows, list.after.as_deref()))
 }
 
-pub(crate) async fn destination(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn destination(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let destination: ApiDestination = routes::load(view, DESTINATIONS, name).await?;
     let usage = &destination.usage;
     let summary = html! { "API destination " (routes::badge(destination.state())) };
@@ -67,7 +67,7 @@ pub(crate) async fn destination(view: &View<'_>, name: &str) -> Result<Page, Ref
     Ok(Page::new(name, DESTINATIONS, command, body).live())
 }
 
-pub(crate) async fn remotes(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn remotes(view: &View<'_>) -> Result<Page, PageError> {
     let list: RemoteList = routes::load_list(view, REMOTES).await?;
     let rows = list.remotes.iter().map(|remote| {
         [
@@ -88,7 +88,7 @@ pub(crate) async fn remotes(view: &View<'_>) -> Result<Page, Refusal> {
     Ok(routes::list_page(view, title, &rows, list.after.as_deref()))
 }
 
-pub(crate) async fn remote(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn remote(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let remote: Remote = routes::load(view, REMOTES, name).await?;
     let usage = &remote.usage;
     let body = html! {

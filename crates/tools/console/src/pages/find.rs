@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use crate::assets::FIND;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, scope_members, time};
 use crate::view::View;
 use crate::words;
@@ -45,7 +45,7 @@ fn limit(view: &View<'_>) -> u64 {
     view.query.number("limit").unwrap_or(LIMITS[2]).max(1)
 }
 
-pub(crate) async fn page(view: &View<'_>, source: Source, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>, source: Source, name: &str) -> Result<Page, PageError> {
     let (text, field) = (view.query.get("q"), view.query.get("field"));
     let previous = |key: &str| view.query.number(key).unwrap_or(0);
     let (mut output, mut invalid) = (html! {}, None);

@@ -7,10 +7,10 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::components::{figure, refused, tile};
+use super::components::{figure, section_error, tile};
 use super::header;
 use super::topics::later;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, empty, token};
 use crate::request::Members;
 use crate::view::View;
@@ -19,7 +19,7 @@ use crate::{chart, words};
 /// Logs that are shown, the newest first.
 const LOGS: usize = 10;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let functions = view
         .ask::<FunctionList>(
             "functions/list",
@@ -69,7 +69,7 @@ fn state(function: &Function) -> Markup {
     }
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let show = view.or_before(
         name,
         view.ask::<FunctionDetails>("functions/show", json!({ "name": name })),
@@ -112,7 +112,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
                         pre dir="auto" tabindex="0" aria-label="Invocation log" { (String::from_utf8_lossy(&log)) }
                     }
                 }
-                Err(refusal) => { (refused("Logs", refusal)) }
+                Err(error) => { (section_error("Logs", error)) }
             }
         }
     };
@@ -159,7 +159,11 @@ fn given(view: &View<'_>, source: &EventSource) -> Markup {
     }
 }
 
-pub(crate) async fn change(view: &View<'_>, name: &str, form: &Members) -> Result<String, Refusal> {
+pub(crate) async fn change(
+    view: &View<'_>,
+    name: &str,
+    form: &Members,
+) -> Result<String, PageError> {
     let operation = match form.get("do") {
         Some("pause") => "functions/pause",
         Some("resume") => "functions/resume",

@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::header;
 use crate::api::{IAM, Params};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, scope_members};
 use crate::navigation::breadcrumbs;
 use crate::resources::iam::{self, Entities, Entity, GROUP, ITEMS_MAX, IdentityType, USER};
@@ -41,7 +41,7 @@ fn entity_link(view: &View<'_>, list: &str, entity: &Entity) -> Markup {
     )
 }
 
-pub(crate) async fn all(view: &View<'_>, kind: IdentityType) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>, kind: IdentityType) -> Result<Page, PageError> {
     let list: Entities = IAM
         .call(
             view,
@@ -69,7 +69,11 @@ pub(crate) async fn all(view: &View<'_>, kind: IdentityType) -> Result<Page, Ref
     ))
 }
 
-pub(crate) async fn one(view: &View<'_>, kind: IdentityType, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(
+    view: &View<'_>,
+    kind: IdentityType,
+    name: &str,
+) -> Result<Page, PageError> {
     let entity = kind.get(view, name).await?;
     let path = [kind.list, name];
     let permissions = permissions(view, kind, name).await;
@@ -119,7 +123,7 @@ pub(crate) async fn one(view: &View<'_>, kind: IdentityType, name: &str) -> Resu
     ))
 }
 
-async fn permissions(view: &View<'_>, kind: IdentityType, name: &str) -> Result<Markup, Refusal> {
+async fn permissions(view: &View<'_>, kind: IdentityType, name: &str) -> Result<Markup, PageError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct InlinePolicies {
@@ -158,7 +162,7 @@ async fn permissions(view: &View<'_>, kind: IdentityType, name: &str) -> Result<
     ))
 }
 
-async fn access_keys(view: &View<'_>, user: &str) -> Result<Markup, Refusal> {
+async fn access_keys(view: &View<'_>, user: &str) -> Result<Markup, PageError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Keys {
@@ -190,7 +194,7 @@ async fn access_keys(view: &View<'_>, user: &str) -> Result<Markup, Refusal> {
     ))
 }
 
-async fn groups(view: &View<'_>, user: &str) -> Result<Markup, Refusal> {
+async fn groups(view: &View<'_>, user: &str) -> Result<Markup, PageError> {
     let groups: Entities = IAM
         .call(view, "ListGroupsForUser", USER.named(user))
         .await?;
@@ -203,7 +207,7 @@ async fn groups(view: &View<'_>, user: &str) -> Result<Markup, Refusal> {
     Ok(table(["Group", ""], rows, "No groups."))
 }
 
-async fn members(view: &View<'_>, group: &str) -> Result<Markup, Refusal> {
+async fn members(view: &View<'_>, group: &str) -> Result<Markup, PageError> {
     let users: Entities = IAM
         .call(
             view,
@@ -240,7 +244,7 @@ async fn simulate(view: &View<'_>, params: Params) -> Markup {
         .call::<Simulation>(view, "SimulatePrincipalPolicy", params)
         .await
     {
-        Err(refusal) => html! { p.field-error role="alert" { bdi { (refusal.why) } } },
+        Err(error) => html! { p.field-error role="alert" { bdi { (error.why) } } },
         Ok(simulation) => match simulation.evaluation_results[0].eval_decision.as_str() {
             "allowed" => html! { p.done role="status" { "Allowed." } },
             "explicitDeny" => {
@@ -273,7 +277,7 @@ async fn simulator(view: &View<'_>, path: &[&str], arn: &str) -> Markup {
     }
 }
 
-pub(crate) async fn policies(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn policies(view: &View<'_>) -> Result<Page, PageError> {
     let owner = if view.query.get("owner") == Some("AWS") {
         "AWS"
     } else {
@@ -310,7 +314,7 @@ pub(crate) async fn policies(view: &View<'_>) -> Result<Page, Refusal> {
     ))
 }
 
-pub(crate) async fn policy(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn policy(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let (policy, content) = iam::managed_policy(view, &iam::policy_arn(view, name)).await?;
     let is_built_in = policy.arn.split(':').nth(4) == Some("aws");
     let path = ["policies", name];

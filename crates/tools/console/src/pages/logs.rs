@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::header;
 use crate::api::LOGS;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, time};
 use crate::resources::logs::{self, Group};
 use crate::resources::{LOG_GROUP, PAGE_SIZE};
@@ -34,11 +34,11 @@ fn retention(group: &Group) -> String {
     )
 }
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let prefix = view.query.get("q");
     let groups = match logs::list(view, prefix, view.query.get("after")).await {
         // No name has an invalid prefix.
-        Err(refusal) if refusal.why.contains("logGroupNamePrefix") => logs::Groups::default(),
+        Err(error) if error.why.contains("logGroupNamePrefix") => logs::Groups::default(),
         groups => groups?,
     };
     let rows = groups.log_groups.iter().map(|group| {
@@ -78,7 +78,7 @@ struct Event {
     log_stream_name: String,
 }
 
-pub(crate) async fn events(view: &View<'_>, group: &str) -> Result<Page, Refusal> {
+pub(crate) async fn events(view: &View<'_>, group: &str) -> Result<Page, PageError> {
     let [pattern, stream, minutes, token] =
         ["q", "stream", "minutes", "after"].map(|name| view.query.get(name));
     let range_ms = view
@@ -96,7 +96,7 @@ pub(crate) async fn events(view: &View<'_>, group: &str) -> Result<Page, Refusal
         "limit": PAGE_SIZE,
     });
     let (found, error) = match LOGS.call::<Events>(view, "FilterLogEvents", input).await {
-        Err(refusal) if refusal.status == 400 => (Events::default(), Some(refusal.why)),
+        Err(failure) if failure.status == 400 => (Events::default(), Some(failure.why)),
         found => (found?, None),
     };
     let path = ["logs", group];
@@ -160,7 +160,7 @@ struct Stream {
     last_event_timestamp: Option<u64>,
 }
 
-pub(crate) async fn streams(view: &View<'_>, group: &str) -> Result<Page, Refusal> {
+pub(crate) async fn streams(view: &View<'_>, group: &str) -> Result<Page, PageError> {
     let input = json!({ "logGroupName": group, "orderBy": "LastEventTime", "descending": true, "nextToken": view.query.get("after"), "limit": PAGE_SIZE });
     let streams: Streams = LOGS.call(view, "DescribeLogStreams", input).await?;
     let rows = streams.log_streams.iter().map(|stream| {
@@ -198,7 +198,7 @@ struct Filter {
     destination_arn: String,
 }
 
-pub(crate) async fn settings(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn settings(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let group = logs::describe(view, name).await?;
     let filters = LOGS
         .call::<Filters>(

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::queue::{position_segment, state, times};
 use super::trace;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::indent::{indented, is_json};
 use crate::layout::{Page, copied, time, token};
 use crate::reason::{self, Reason};
@@ -25,8 +25,8 @@ const LONG_MIN: usize = 100_000;
 const EDITED_MAX: usize = 64 * 1_024;
 
 /// Finds the message at a position in a queue.
-async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, Refusal> {
-    let gone = || Refusal {
+async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, PageError> {
+    let gone = || PageError {
         status: 404,
         why: format!("This message is no longer available in {queue}: it was deleted or moved"),
     };
@@ -61,8 +61,8 @@ pub(crate) async fn page(
     view: &View<'_>,
     queue: &str,
     at: &str,
-    error: Option<&Refusal>,
-) -> Result<Page, Refusal> {
+    error: Option<&PageError>,
+) -> Result<Page, PageError> {
     let message = find(view, queue, at).await?;
     let body = message.body.as_deref().unwrap_or_default();
     let (source, section) = (source_of(&message), section_of(&message));
@@ -161,7 +161,7 @@ fn actions(view: &View<'_>, message: &Message, input: &Submission<'_>) -> Markup
 }
 
 /// Executes the form, and returns the URL of the next page.
-pub(crate) async fn change(view: &View<'_>, queue: &str, at: &str) -> Result<String, Refusal> {
+pub(crate) async fn change(view: &View<'_>, queue: &str, at: &str) -> Result<String, PageError> {
     let (mut input, message) = (Submission::new(view, None), find(view, queue, at).await?);
     input.resolve_ids(std::slice::from_ref(&message));
     let (section, original) = (

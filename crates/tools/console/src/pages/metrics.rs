@@ -8,7 +8,7 @@ use super::components::pager;
 use crate::chart::Chart;
 use crate::chart::query::{Dimension, Metric, Query, fetch};
 use crate::chart::range::{Window, choices, heading};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty, scope_members};
 use crate::view::View;
 use crate::words;
@@ -23,7 +23,7 @@ const STATISTICS: [&str; 7] = [
     "p99",
 ];
 
-pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let name = view.query.get("metric");
     let body = match name {
         Some(name) => chart(view, name).await?,
@@ -38,7 +38,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
     })
 }
 
-async fn list(view: &View<'_>) -> Result<Markup, Refusal> {
+async fn list(view: &View<'_>) -> Result<Markup, PageError> {
     let (namespace, text) = (
         view.query.get("namespace"),
         view.query.get("q").unwrap_or_default(),
@@ -101,12 +101,12 @@ fn row(view: &View<'_>, metric: &model::Metric) -> Markup {
     }
 }
 
-async fn chart(view: &View<'_>, name: &str) -> Result<Markup, Refusal> {
+async fn chart(view: &View<'_>, name: &str) -> Result<Markup, PageError> {
     let namespace = view.query.get("namespace").unwrap_or_default();
     let statistic = view.query.get("stat").unwrap_or(STATISTICS[0]);
     let dimensions: Vec<(String, String)> =
         serde_json::from_str(view.query.get("dimensions").unwrap_or("[]")).map_err(|_| {
-            Refusal {
+            PageError {
                 status: 400,
                 why: "The URL has invalid dimensions. Select the metric from the list".to_owned(),
             }

@@ -8,14 +8,14 @@ use levada_admin_model::status::{Partition, Status};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::components::refused;
+use super::components::section_error;
 use super::troubles::said_with_code;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied};
 use crate::view::View;
 use crate::words;
 
-pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let (status, report, doctor) = futures::join!(
         view.ask_plain::<Status>("status", Value::Null),
         view.or_before("report", view.ask_plain::<Report>("report", json!({}))),
@@ -38,7 +38,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
                 ", running for " (words::age(view.now_ms.saturating_sub(change.since_ms))) "." }
             (copied(&view.command(&["cluster", "wait"])))
         }
-        @if let Err(refusal) = &report { (refused("Node health", refusal)) }
+        @if let Err(error) = &report { (section_error("Node health", error)) }
         @for finding in doctor.iter().flat_map(|doctor| doctor.findings.iter()).filter(|finding| finding.area == "cluster" && finding.resource.is_none() && matches!(finding.severity.as_str(), "problem" | "warning")) {
             p.refused[finding.severity == "problem"] { (said_with_code(&finding.text)) "." }
         }

@@ -7,7 +7,7 @@ use levada_admin_model::topology::{Checks, QueueTotals};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::components::{age, figure, refused, tile};
+use super::components::{age, figure, section_error, tile};
 use super::troubles::{self, Severity, Trouble, said_with_code};
 use crate::layout::{Bar, Page};
 use crate::topology::links;
@@ -30,10 +30,10 @@ pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
     let mut silent: Vec<Markup> = Vec::new();
     match &doctor {
         Ok(findings) => found.extend(troubles::of_cluster(view, findings)),
-        Err(refusal) if refusal.status == 403 => {
+        Err(error) if error.status == 403 => {
             silent.push(html! { p.soft { "Cluster health is visible only to operators." } })
         }
-        Err(refusal) => silent.push(refused("Cluster health", refusal)),
+        Err(error) => silent.push(section_error("Cluster health", error)),
     }
     if let Ok(status) = &status {
         let told = doctor.as_deref().map_or(&[][..], |doctor| &doctor.findings);
@@ -67,7 +67,7 @@ pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
                     .map(|text| html! { p.soft { (words::capital(text)) "." } }),
             );
         }
-        Err(refusal) => silent.push(refused("Resource checks", refusal)),
+        Err(error) => silent.push(section_error("Resource checks", error)),
     }
     found.sort_by_key(|trouble| (trouble.severity, std::cmp::Reverse(trouble.weight)));
     let (notes, wrong): (Vec<Trouble>, Vec<Trouble>) = found

@@ -4,7 +4,7 @@ use levada_admin_model::outbox::{Entry, EntryDetails, EntryList};
 use maud::html;
 use serde_json::json;
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty, time, token};
 use crate::resources::TOPIC;
 use crate::view::View;
@@ -16,7 +16,7 @@ use crate::words;
 const PAGES_MAX: usize = 4;
 const SHOWN_MAX: usize = 200;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let mut entries: Vec<Entry> = Vec::new();
     let mut after = None;
     for _ in 0..PAGES_MAX {
@@ -61,7 +61,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     })
 }
 
-pub(crate) async fn one(view: &View<'_>, id: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, id: &str) -> Result<Page, PageError> {
     let EntryDetails { entry, text, .. } = view
         .ask_plain::<EntryDetails>("outbox/show", json!({ "id": id }))
         .await?;

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use super::{header, schedule_pipe_shared};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, time};
 use crate::resources::PAGE_SIZE;
 use crate::view::View;
@@ -33,7 +33,7 @@ fn row(view: &View<'_>, pipe: &Pipe) -> [Markup; 6] {
     ]
 }
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let query = ["q", "state"].map(|key| (key, view.query.get(key).unwrap_or_default()));
     let (search, state) = (view.query.get("q"), view.query.get("state"));
     let request = json!({ "text": search, "state": state, "after": view.query.get("after"), "count": PAGE_SIZE });
@@ -54,7 +54,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Pipes", "pipes", view.command_of(&command), body).live())
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let details: PipeDetails = view.ask("pipes/show", json!({ "name": name })).await?;
     let pipe = &details.pipe;
     let toggle = if pipe.state == State::Stopped {

@@ -5,9 +5,9 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::components::{age, figure, refused, tile};
+use super::components::{age, figure, section_error, tile};
 use super::{find, header, trace};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::widgets::{item_action, payload};
@@ -18,7 +18,7 @@ const PEEKED: u64 = 25;
 /// Characters of a body in the list.
 const BODY_CHARS_MAX: usize = 200;
 
-pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let after = view.query.get("after");
     let count = PEEKED.to_string();
     let question =
@@ -75,7 +75,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             }
             @match &peeked {
                 Ok(peeked) => { (messages(view, name, peeked)) }
-                Err(refusal) => { (refused("Messages", refusal)) }
+                Err(error) => { (section_error("Messages", error)) }
             }
         }
         (charts)

@@ -4,14 +4,14 @@ use levada_admin_model::topology::Node;
 use maud::{Markup, html};
 
 use super::components::{age, figure, freshness, pager, sorted_by};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::inventory::{self, QueueRow};
 use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::widgets::{button, filter};
 use crate::words;
 
-pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let wanted = view.query.get("q").unwrap_or_default();
     let sort = view.query.get("sort").unwrap_or("age");
     let list = inventory::load(view, sort, false).await?;

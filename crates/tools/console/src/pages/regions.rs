@@ -6,7 +6,7 @@ use maud::html;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::Page;
 use crate::navigation::section_of;
 use crate::request::{ROOT, in_path};
@@ -17,7 +17,7 @@ struct Regions {
     regions: BTreeSet<String>,
 }
 
-pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let Regions { mut regions } = view.ask("topology/regions", json!({})).await?;
     let (current, default) = (&view.scope, &view.request.scope);
     regions.extend([current.region.to_string(), default.region.to_string()]);

@@ -9,9 +9,9 @@ use levada_types::calendar::days_to;
 use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
-use super::components::refused;
+use super::components::section_error;
 use crate::chart::{self, Chart, Series};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::words::{self, list, text};
@@ -52,7 +52,7 @@ struct Moving {
 }
 
 /// The page of a stream's rows.
-pub(crate) async fn page(view: &View<'_>, stream: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>, stream: &str) -> Result<Page, PageError> {
     let section = section(view, stream).await;
     Ok(Page {
         title: format!("Live view of {stream}"),
@@ -74,7 +74,7 @@ pub(crate) async fn section(view: &View<'_>, stream: &str) -> Markup {
         span_ms,
     } = match rows(view, stream).await {
         Ok(found) => found,
-        Err(refusal) => return refused(&format!("Records of {stream}"), &refusal),
+        Err(error) => return section_error(&format!("Records of {stream}"), &error),
     };
     let result = Moving::of(rows, view.query.get("draw"));
     html! {
@@ -98,7 +98,7 @@ struct Found {
     span_ms: u64,
 }
 
-async fn rows(view: &View<'_>, stream: &str) -> Result<Found, Refusal> {
+async fn rows(view: &View<'_>, stream: &str) -> Result<Found, PageError> {
     let shards = view
         .call(
             "Kinesis_20131202.ListShards",
@@ -154,7 +154,7 @@ async fn read(
     stream: &str,
     shard: &Value,
     span_ms: u64,
-) -> Result<Value, Refusal> {
+) -> Result<Value, PageError> {
     let since = view.now_ms.saturating_sub(span_ms) / 1_000;
     let request = json!({
         "StreamName": stream, "ShardId": shard["ShardId"], "ShardIteratorType": "AT_TIMESTAMP", "Timestamp": since,

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::components::tile;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::Page;
 use crate::navigation::breadcrumbs;
 use crate::resources::PAGE_SIZE;
@@ -26,7 +26,7 @@ const ERROR_CHARS_MAX: usize = 300;
 pub(super) async fn load_list<T: DeserializeOwned>(
     view: &View<'_>,
     list: &str,
-) -> Result<T, Refusal> {
+) -> Result<T, PageError> {
     let request = json!({ "text": view.query.get("q"), "after": view.query.get("after"), "count": PAGE_SIZE, "allow_stale": true });
     view.ask(&format!("{list}/list"), request).await
 }
@@ -35,7 +35,7 @@ pub(super) async fn load<T: DeserializeOwned>(
     view: &View<'_>,
     list: &str,
     name: &str,
-) -> Result<T, Refusal> {
+) -> Result<T, PageError> {
     let request = json!({ "name": name, "allow_stale": true });
     view.ask(&format!("{list}/show"), request).await
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::header;
 use crate::api::EVENTS;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied};
 use crate::navigation::qualifiers;
 use crate::resources::PAGE_SIZE;
@@ -45,12 +45,12 @@ fn test_link(view: &View<'_>) -> Markup {
     html! { a.button href=(view.link(&["test-pattern"], &qualifiers(view))) { "Test patterns" } }
 }
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let (bus, prefix) = (bus(view), view.query.get("q"));
     let input = json!({ "EventBusName": bus, "NamePrefix": prefix, "NextToken": view.query.get("after"), "Limit": PAGE_SIZE });
     let rules = match EVENTS.call::<Rules>(view, "ListRules", input).await {
         // No name has an invalid prefix.
-        Err(refusal) if refusal.why.contains("namePrefix") => Rules::default(),
+        Err(error) if error.why.contains("namePrefix") => Rules::default(),
         rules => rules?,
     };
     let buses: Buses = EVENTS
@@ -100,7 +100,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     ))
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let rule = rule::describe(view, name).await?;
     let charts = crate::chart::resource::section(view, Kind::Rule, name).await;
     let path = ["rules", name];

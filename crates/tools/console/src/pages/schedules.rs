@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use super::{header, schedule_pipe_shared};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, time};
 use crate::resources::PAGE_SIZE;
 use crate::view::View;
@@ -51,7 +51,7 @@ fn row(view: &View<'_>, schedule: &Schedule) -> [Markup; 5] {
     ]
 }
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let query = ["q", "group", "state"].map(|key| (key, view.query.get(key).unwrap_or_default()));
     let [search, group, state] =
         query.map(|(_, value)| Some(value.trim()).filter(|value| !value.is_empty()));
@@ -84,7 +84,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     })
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let request = json!({ "name": name, "group": group(view) });
     let details: ScheduleDetails = view.ask("schedules/show", request).await?;
     let (schedule, now_ms) = (&details.schedule, view.now_ms);

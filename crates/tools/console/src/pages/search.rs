@@ -8,13 +8,13 @@ use maud::html;
 use serde_json::json;
 
 use super::trace;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty};
 use crate::topology::links;
 use crate::view::View;
 use crate::words;
 
-pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let text = view.query.get("q").unwrap_or_default().trim();
     // The ARN of a table's stream or index finds the table, and a destination's ARN needs no UUID.
     let name = name_in_arn(text);
@@ -80,10 +80,10 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
 /// Adds the matching schedules, because the topology contains only those that have a problem.
 fn with_schedules(
     mut found: Neighborhood,
-    schedules: Result<ScheduleList, Refusal>,
+    schedules: Result<ScheduleList, PageError>,
     text: &str,
 ) -> Neighborhood {
-    found.is_incomplete |= schedules.as_ref().is_err_and(Refusal::is_silence);
+    found.is_incomplete |= schedules.as_ref().is_err_and(PageError::is_silence);
     let nodes = &mut found.graph.nodes;
     for schedule in schedules.unwrap_or_default().schedules {
         if nodes.iter().all(|node| node.id != schedule.arn) {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::header;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied};
 use crate::resources::tags::Taggable;
 use crate::resources::{self, FUNCTION, QUEUE, STREAM, TOPIC, lambda, sns, sqs};
@@ -26,7 +26,7 @@ async fn tags(view: &View<'_>, resource: Taggable, list: &str, name: &str) -> Ma
     )
 }
 
-pub(crate) async fn queue(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn queue(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let stored = sqs::attributes(view, name).await?;
     let tags = tags(view, Taggable::Queue, "queues", name).await;
     let (url, is_fifo) = (view.queue_url(name), name.ends_with(".fifo"));
@@ -57,7 +57,7 @@ pub(crate) async fn queue(view: &View<'_>, name: &str) -> Result<Page, Refusal> 
     ))
 }
 
-pub(crate) async fn topic(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn topic(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let stored = sns::attributes(view, name).await?;
     let tags = tags(view, Taggable::Topic, "topics", name).await;
     let (arn, is_fifo) = (TOPIC.arn(view, name), name.ends_with(".fifo"));
@@ -79,7 +79,7 @@ pub(crate) async fn topic(view: &View<'_>, name: &str) -> Result<Page, Refusal> 
     ))
 }
 
-pub(crate) async fn stream(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn stream(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     use resources::stream::{MODE, RETENTION, SHARDS, attributes};
     let stored = attributes(view, name).await?;
     let tags = tags(view, Taggable::Stream, "streams", name).await;
@@ -100,7 +100,7 @@ pub(crate) async fn stream(view: &View<'_>, name: &str) -> Result<Page, Refusal>
     .live())
 }
 
-pub(crate) async fn function(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn function(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let stored = lambda::attributes(view, name).await?;
     let body = html! {
         (header::resource(view, "functions", name, &html! { "function" }))

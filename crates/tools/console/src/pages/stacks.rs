@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::header;
 use crate::api::{CLOUDFORMATION, Params};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, empty};
 use crate::view::View;
 use crate::widgets::{arn_link, document, link, pagination, section, table, text, timestamp};
@@ -98,7 +98,7 @@ impl ResourceState {
     }
 }
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let params = Params::default().optional("NextToken", view.query.get("after"));
     let list: Stacks = CLOUDFORMATION.call(view, "DescribeStacks", params).await?;
     let rows = list.stacks.iter().map(|stack| {
@@ -135,17 +135,17 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     .live())
 }
 
-async fn describe(view: &View<'_>, name: &str) -> Result<Stack, Refusal> {
+async fn describe(view: &View<'_>, name: &str) -> Result<Stack, PageError> {
     let mut list: Stacks = CLOUDFORMATION
         .call(view, "DescribeStacks", Params::of("StackName", name))
         .await?;
-    list.stacks.pop().ok_or_else(|| Refusal {
+    list.stacks.pop().ok_or_else(|| PageError {
         status: 404,
         why: format!("the stack {name} does not exist"),
     })
 }
 
-async fn states(view: &View<'_>, action: &str, name: &str) -> Result<ResourceStates, Refusal> {
+async fn states(view: &View<'_>, action: &str, name: &str) -> Result<ResourceStates, PageError> {
     CLOUDFORMATION
         .call(
             view,
@@ -166,7 +166,7 @@ fn tab(view: &View<'_>, stack: &Stack, command: &str, content: &Markup) -> Page 
     )
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let stack = describe(view, name).await?;
     let resources = states(view, "ListStackResources", name).await.map(|list| {
         let rows = list
@@ -206,7 +206,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     Ok(tab(view, &stack, "describe-stacks", &content).live())
 }
 
-pub(crate) async fn events(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn events(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let stack = describe(view, name).await?;
     let events = states(view, "DescribeStackEvents", name).await?;
     let rows = events
@@ -220,7 +220,7 @@ pub(crate) async fn events(view: &View<'_>, name: &str) -> Result<Page, Refusal>
     Ok(tab(view, &stack, "describe-stack-events", &content).live())
 }
 
-pub(crate) async fn template(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn template(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     #[derive(Default, Deserialize)]
     #[serde(default, rename_all = "PascalCase")]
     struct Template {

@@ -10,10 +10,10 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::components::{age, figure, refused};
+use super::components::{age, figure, section_error};
 use super::header;
 use super::topics::later;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty, scope_members};
 use crate::view::{View, parse};
 use crate::widgets::payload;
@@ -24,7 +24,7 @@ const RECORDS: u64 = 25;
 /// Characters of a record that are shown.
 const RECORD_CHARS_MAX: usize = 4_000;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let asked = view.ask::<StreamList>("streams/list", json!({ "after": view.query.get("after") }));
     let streams = asked.await?;
     let body = html! {
@@ -58,7 +58,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     })
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let show = view.or_before(
         name,
         view.ask::<StreamDetails>("streams/show", json!({ "name": name })),
@@ -118,7 +118,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             }
             @match &records {
                 None => {}
-                Some(Err(refusal)) => { (refused("Records", refusal)) }
+                Some(Err(error)) => { (section_error("Records", error)) }
                 Some(Ok(found)) => { (table(view, name, &shard, found)) }
             }
         }
@@ -164,9 +164,9 @@ async fn records(
     stream: &str,
     shard: &str,
     from: &str,
-) -> Result<RecordsResponse, Refusal> {
+) -> Result<RecordsResponse, PageError> {
     let mut request = json!({ "StreamName": stream, "ShardId": shard });
-    let place = iterator_request(from, view.now_ms).ok_or_else(|| Refusal {
+    let place = iterator_request(from, view.now_ms).ok_or_else(|| PageError {
         status: 400,
         why: format!("invalid starting position {from:?}: enter start, a time ago such as 15m, 2h or 1d, or a sequence number"),
     })?;

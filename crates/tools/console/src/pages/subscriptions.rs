@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::header;
 use crate::api::SNS;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::Page;
 use crate::resources::{TOPIC, sns};
 use crate::view::View;
@@ -27,7 +27,7 @@ struct Subscription {
     endpoint: String,
 }
 
-pub(crate) async fn page(view: &View<'_>, topic: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>, topic: &str) -> Result<Page, PageError> {
     let params = sns::topic(view, topic).optional("NextToken", view.query.get("after"));
     let list: Subscriptions = SNS.call(view, "ListSubscriptionsByTopic", params).await?;
     let path = ["topics", topic];

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use super::components::{figure, tile};
 use super::routes;
 use crate::api::DYNAMODB;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, copied, time};
 use crate::view::View;
 use crate::widgets::{document, filter, link, pagination, payload, section, table, text};
@@ -17,7 +17,7 @@ const PAGE_ITEMS: usize = 25;
 /// The characters of a key, and of an item's other attributes, in a row.
 const PREVIEW_CHARS_MAX: usize = 200;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let list: TableList = routes::load_list(view, TABLES).await?;
     let rows = list.tables.iter().map(|table| {
         let (schema, usage) = (table.schema.as_ref(), &table.usage);
@@ -53,7 +53,7 @@ fn heading(view: &View<'_>, table: &TableDetails, is_items: bool) -> Markup {
     }
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let details: TableDetails = routes::load(view, TABLES, name).await?;
     let (schema, usage) = (&details.schema, &details.usage);
     let indexes = schema
@@ -90,12 +90,12 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     Ok(Page::new(name, TABLES, command, body).live())
 }
 
-pub(crate) async fn items(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn items(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let details: TableDetails = routes::load(view, TABLES, name).await?;
     let (path, key) = ([TABLES, name, "items"], view.query.get("q"));
     let page = match details.read_request(key, view.query.get("after"), PAGE_ITEMS) {
         Ok((action, input)) => DYNAMODB.call::<ItemPage>(view, action, input).await,
-        Err(error) => Err(Refusal {
+        Err(error) => Err(PageError {
             status: 400,
             why: error.to_owned(),
         }),
@@ -113,7 +113,7 @@ pub(crate) async fn items(view: &View<'_>, name: &str) -> Result<Page, Refusal> 
         (filter(view, &path, &label, &html! {}))
         @match content {
             Ok(content) => { (content) }
-            Err(refusal) => { (super::components::refused("Items", &refusal)) }
+            Err(failure) => { (super::components::section_error("Items", &failure)) }
         }
     };
     let mut command = vec![TABLES, "items", name];

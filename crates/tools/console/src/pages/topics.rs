@@ -5,9 +5,9 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::components::{age, figure, refused};
+use super::components::{age, figure, section_error};
 use super::header;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty, scope_members};
 use crate::view::View;
 use crate::{chart, words};
@@ -15,7 +15,7 @@ use crate::{chart, words};
 /// Maximum characters of an endpoint's response.
 const ANSWER_CHARS_MAX: usize = 2_000;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let asked = view.ask::<TopicList>("topics/list", json!({ "after": view.query.get("after") }));
     let (topics, failing) = futures::join!(asked, view.ask::<Failing>("topics/failing", json!({})));
     let topics = topics?;
@@ -37,7 +37,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     found.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
     let body = html! {
         (header::list(view, "topics", "Topics", "Create topic"))
-        @if let Err(refusal) = &failing { (refused("Subscription delivery status", refusal)) }
+        @if let Err(error) = &failing { (section_error("Subscription delivery status", error)) }
         @if found.is_empty() {
             (empty("There are no topics in this account and region.", &[view.aws(&["sns", "create-topic", "--name", "news"])]))
         } @else {
@@ -73,7 +73,7 @@ pub(crate) fn later(view: &View<'_>, path: &[&str], after: Option<&str>) -> Mark
     }
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let question = json!({ "name": name, "after": view.query.get("after") });
     let topic = view
         .or_before(name, view.ask::<TopicDetails>("topics/show", question))
@@ -163,9 +163,9 @@ fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest
 }
 
 /// Tests which subscriptions would receive the sample message in the URL.
-async fn tried(view: &View<'_>, name: &str) -> Result<FilterTest, Refusal> {
+async fn tried(view: &View<'_>, name: &str) -> Result<FilterTest, PageError> {
     let attributes = view.query.get("attributes").unwrap_or("{}");
-    let attributes: Value = serde_json::from_str(attributes).map_err(|error| Refusal {
+    let attributes: Value = serde_json::from_str(attributes).map_err(|error| PageError {
         status: 400,
         why: format!(
             "the message attributes must be a JSON object such as {{\"kind\": \"order\"}}: {error}"
@@ -181,14 +181,18 @@ async fn tried(view: &View<'_>, name: &str) -> Result<FilterTest, Refusal> {
     view.ask("topics/try", question).await
 }
 
-fn sample_form(view: &View<'_>, name: &str, tried: Option<&Result<FilterTest, Refusal>>) -> Markup {
+fn sample_form(
+    view: &View<'_>,
+    name: &str,
+    tried: Option<&Result<FilterTest, PageError>>,
+) -> Markup {
     let said = |member: &str| view.query.get(member).unwrap_or_default().to_owned();
     let is_body = view.query.get("scope") == Some("MessageBody");
     html! {
         section aria-labelledby="sample" {
             h2 id="sample" { "Test filter policies " small { "the test message is not published" } }
             @match tried {
-                Some(Err(refusal)) => { p.refused role="alert" { (refusal.why) } }
+                Some(Err(error)) => { p.refused role="alert" { (error.why) } }
                 Some(Ok(tried)) => {
                     @let getting = tried.subscriptions.iter().filter(|one| one.passes).count();
                     p.done role="status" {

@@ -9,7 +9,7 @@ use levada_admin_model::trace::{
 use maud::{Markup, html};
 use serde_json::json;
 
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, scope_members, time};
 use crate::resources::PAGE_SIZE;
 use crate::topology::links;
@@ -55,7 +55,7 @@ pub(crate) async fn last_error(view: &View<'_>, id: &str) -> Option<String> {
 }
 
 /// `input` is an ID, or the name or ARN of a resource.
-pub(crate) async fn page(view: &View<'_>, input: Option<&str>) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>, input: Option<&str>) -> Result<Page, PageError> {
     let input = input.or_else(|| view.query.get("resource"));
     let failed_only = view.query.get("failed").is_some();
     let id = input.filter(|text| !is_address(text) && view.query.get("resource").is_none());
@@ -103,7 +103,7 @@ fn list(
     view: &View<'_>,
     input: Option<&str>,
     failed_only: bool,
-    found: Result<TraceList, Refusal>,
+    found: Result<TraceList, PageError>,
 ) -> Markup {
     let input = input.unwrap_or_default();
     let tabs = html! {

@@ -6,10 +6,10 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::components::refused;
+use super::components::section_error;
 use super::topics::later;
 use crate::assets::PLAYER;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty, scope_members, time};
 use crate::view::{View, parse};
 use crate::words;
@@ -23,7 +23,7 @@ const CLIP_MS: u64 = 60_000;
 /// The lifetime of a playback session, which is AWS's maximum.
 const SESSION_SECS: u64 = 43_200;
 
-pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let asked = view.ask::<VideoList>("video/list", json!({ "after": view.query.get("after") }));
     let streams = asked.await?;
     let at_ms = streams.origin.at_ms;
@@ -88,7 +88,7 @@ struct HlsSession {
 }
 
 /// Creates an HLS session, and returns its path.
-async fn session(view: &View<'_>, name: &str, from_ms: Option<u64>) -> Result<String, Refusal> {
+async fn session(view: &View<'_>, name: &str, from_ms: Option<u64>) -> Result<String, PageError> {
     let mut request = json!({
         "StreamName": name,
         "Expires": SESSION_SECS,
@@ -124,7 +124,7 @@ fn wanted(view: &View<'_>) -> Option<u64> {
     u64::try_from(seconds).ok()?.checked_mul(1_000)
 }
 
-pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let VideoDetails { stream, at_ms } = view
         .ask::<VideoDetails>("video/show", json!({ "name": name }))
         .await?;
@@ -142,10 +142,10 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
                 @if is_silent { p.soft { "The stream is not live. Showing the end of the recording." } }
                 (player(session, wanted))
             }
-            Err(refusal) if refusal.status == 404 => {
+            Err(error) if error.status == 404 => {
                 p.refused { @if span.is_some() { "No video was recorded at that time. Use the timeline below to choose another time." } @else { "No video has been received yet." } }
             }
-            Err(refusal) => { (refused("The video", refusal)) }
+            Err(error) => { (section_error("The video", error)) }
         }
         @if let Some(span) = span { (time_line(view, name, span, wanted)) }
     };

@@ -4,7 +4,7 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
 use crate::api::{IAM, Params};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::View;
 
 /// The largest page that IAM returns.
@@ -114,7 +114,7 @@ impl IdentityType {
         format!("{verb}{}{object}", self.api)
     }
 
-    pub(crate) async fn get(self, view: &View<'_>, name: &str) -> Result<Entity, Refusal> {
+    pub(crate) async fn get(self, view: &View<'_>, name: &str) -> Result<Entity, PageError> {
         let response: EntityResponse = IAM
             .call(view, &self.action("Get", ""), self.named(name))
             .await?;
@@ -126,7 +126,7 @@ impl IdentityType {
         view: &View<'_>,
         name: &str,
         policy: &str,
-    ) -> Result<String, Refusal> {
+    ) -> Result<String, PageError> {
         let response: DocumentResponse = IAM
             .call(
                 view,
@@ -160,7 +160,7 @@ pub(crate) fn policy_arn(view: &View<'_>, name: &str) -> String {
 pub(crate) async fn managed_policy(
     view: &View<'_>,
     arn: &str,
-) -> Result<(Entity, String), Refusal> {
+) -> Result<(Entity, String), PageError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Response {

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::{to_rows, values};
 use crate::api::{self, Attributes};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::{Field, Kind};
 use crate::view::View;
 
@@ -49,7 +49,7 @@ struct Environment {
     variables: Attributes,
 }
 
-pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, Refusal> {
+pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, PageError> {
     let response = api::send(
         view,
         api::lambda(Method::GET, name, "/configuration"),

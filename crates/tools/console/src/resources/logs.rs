@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::PAGE_SIZE;
 use crate::api::LOGS;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::View;
 
 #[derive(Default, Deserialize)]
@@ -27,7 +27,7 @@ pub(crate) async fn list(
     view: &View<'_>,
     prefix: Option<&str>,
     token: Option<&str>,
-) -> Result<Groups, Refusal> {
+) -> Result<Groups, PageError> {
     LOGS.call(
         view,
         "DescribeLogGroups",
@@ -36,12 +36,12 @@ pub(crate) async fn list(
     .await
 }
 
-pub(crate) async fn describe(view: &View<'_>, name: &str) -> Result<Group, Refusal> {
+pub(crate) async fn describe(view: &View<'_>, name: &str) -> Result<Group, PageError> {
     let groups = list(view, Some(name), None).await?.log_groups;
     let group = groups
         .into_iter()
         .find(|group| group.log_group_name == name);
-    group.ok_or_else(|| Refusal {
+    group.ok_or_else(|| PageError {
         status: 404,
         why: format!("the log group {name} does not exist"),
     })

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::api::EVENTS;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::View;
 
 #[derive(Default, Deserialize)]
@@ -46,7 +46,7 @@ pub(crate) fn bus<'v>(view: &'v View<'_>) -> &'v str {
     view.query.get("bus").unwrap_or("default")
 }
 
-pub(crate) async fn describe(view: &View<'_>, name: &str) -> Result<Rule, Refusal> {
+pub(crate) async fn describe(view: &View<'_>, name: &str) -> Result<Rule, PageError> {
     EVENTS
         .call(
             view,
@@ -56,7 +56,7 @@ pub(crate) async fn describe(view: &View<'_>, name: &str) -> Result<Rule, Refusa
         .await
 }
 
-pub(crate) async fn targets(view: &View<'_>, name: &str) -> Result<Vec<Target>, Refusal> {
+pub(crate) async fn targets(view: &View<'_>, name: &str) -> Result<Vec<Target>, PageError> {
     #[derive(Default, Deserialize)]
     #[serde(default, rename_all = "PascalCase")]
     struct Response {

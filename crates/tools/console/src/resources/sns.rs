@@ -2,7 +2,7 @@
 
 use super::{AttributesResponse, TOPIC, sqs};
 use crate::api::{Attributes, Params, SNS};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::Field;
 use crate::view::View;
 
@@ -28,7 +28,7 @@ pub(crate) fn topic(view: &View<'_>, name: &str) -> Params {
     Params::of("TopicArn", &TOPIC.arn(view, name))
 }
 
-pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, Refusal> {
+pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, PageError> {
     let mut response: AttributesResponse = SNS
         .call(view, "GetTopicAttributes", topic(view, name))
         .await?;
@@ -42,7 +42,7 @@ pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes
 pub(crate) async fn subscription_attributes(
     view: &View<'_>,
     subscription: Params,
-) -> Result<Attributes, Refusal> {
+) -> Result<Attributes, PageError> {
     let response: AttributesResponse = SNS
         .call(view, "GetSubscriptionAttributes", subscription)
         .await?;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{AttributesResponse, PAGE_SIZE, QUEUE};
 use crate::api::{Attributes, SQS};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::Field;
 use crate::view::View;
 use crate::words;
@@ -90,7 +90,7 @@ pub(crate) const ADVANCED: [Field; 6] = [
 ];
 
 /// A queue's attributes, including the members of its redrive policy.
-pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, Refusal> {
+pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, PageError> {
     let input = json!({ "QueueUrl": view.queue_url(name), "AttributeNames": ["All"] });
     let response: AttributesResponse = SQS.call(view, "GetQueueAttributes", input).await?;
     Ok(expand_redrive_policy(view, response.attributes))

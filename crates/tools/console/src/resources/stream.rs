@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::values;
 use crate::api::{Attributes, KINESIS};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::form::Field;
 use crate::view::View;
 
@@ -39,7 +39,7 @@ struct ModeDetails {
     stream_mode: String,
 }
 
-pub(crate) async fn summary(view: &View<'_>, name: &str) -> Result<Summary, Refusal> {
+pub(crate) async fn summary(view: &View<'_>, name: &str) -> Result<Summary, PageError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Response {
@@ -51,7 +51,7 @@ pub(crate) async fn summary(view: &View<'_>, name: &str) -> Result<Summary, Refu
     Ok(response.stream_description_summary)
 }
 
-pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, Refusal> {
+pub(crate) async fn attributes(view: &View<'_>, name: &str) -> Result<Attributes, PageError> {
     let summary = summary(view, name).await?;
     Ok(values([
         (MODE.name, summary.stream_mode_details.stream_mode),

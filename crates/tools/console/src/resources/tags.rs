@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::TOPIC;
 use crate::api::{Attributes, KINESIS, Params, SNS, SQS};
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::view::View;
 
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ struct Tag {
 }
 
 impl Taggable {
-    pub(crate) async fn list(self, view: &View<'_>, name: &str) -> Result<Attributes, Refusal> {
+    pub(crate) async fn list(self, view: &View<'_>, name: &str) -> Result<Attributes, PageError> {
         let response: Response<Vec<Tag>> = match self {
             Self::Queue => {
                 let response: Response<Attributes> = SQS
@@ -68,7 +68,7 @@ impl Taggable {
         view: &View<'_>,
         name: &str,
         tags: &Attributes,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PageError> {
         match self {
             Self::Queue => {
                 SQS.run(
@@ -106,7 +106,7 @@ impl Taggable {
         view: &View<'_>,
         name: &str,
         keys: &[String],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), PageError> {
         match self {
             Self::Queue => {
                 SQS.run(

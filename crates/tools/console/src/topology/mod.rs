@@ -12,13 +12,13 @@ use serde_json::json;
 
 use self::drawing::Connection;
 use crate::chart::resource::add_rates;
-use crate::documents::Refusal;
+use crate::documents::PageError;
 use crate::layout::{Page, empty, scope_members};
 use crate::pages::components::freshness;
 use crate::view::View;
 use crate::words;
 
-pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
+pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let focus = view.query.get("focus").unwrap_or_default();
     let request = view.ask::<Neighborhood>(
         "topology/graph",

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// A new subscription is rejected for this long after the previous one.
-const REFUSED_FOR: Duration = Duration::from_secs(5);
+const RESUBSCRIBE_INTERVAL_MIN: Duration = Duration::from_secs(5);
 /// Maximum number of subscriptions that one node serves. Each may buffer a few frames.
 const SUBSCRIPTIONS_MAX: usize = 4_096;
 
@@ -35,7 +35,7 @@ pub struct SubscriptionKey {
 
 /// The reason why a subscription was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SubscriptionRefused {
+pub enum SubscribeError {
     /// The previous subscription is too recent.
     TooSoon,
     /// The node has reached its limit of subscriptions.
@@ -71,17 +71,17 @@ pub(crate) struct Begun {
 
 impl Subscriptions {
     /// Registers a subscription, replacing the previous one.
-    pub(crate) fn begin(&self, key: SubscriptionKey) -> Result<Begun, SubscriptionRefused> {
+    pub(crate) fn begin(&self, key: SubscriptionKey) -> Result<Begun, SubscribeError> {
         let mut table = self.lock();
         let now = Instant::now();
         if table.entries.get(&key).is_some_and(|e| e.is_young(now)) {
-            return Err(SubscriptionRefused::TooSoon);
+            return Err(SubscribeError::TooSoon);
         }
         table
             .entries
             .retain(|_, entry| !entry.ending.is_closed() || entry.is_young(now));
         if table.entries.len() >= SUBSCRIPTIONS_MAX && !table.entries.contains_key(&key) {
-            return Err(SubscriptionRefused::TooMany);
+            return Err(SubscribeError::TooMany);
         }
         table.next_number += 1;
         let (number, (ending, ended)) = (table.next_number, watch::channel(()));
@@ -114,7 +114,7 @@ impl Subscriptions {
 
     /// Handles a new subscription on the node `from`. Returns true if this node, `local`, has a recent one. An older
     /// one is ended.
-    pub(crate) fn refuses(&self, key: &SubscriptionKey, own: NodeId, from: NodeId) -> bool {
+    pub(crate) fn rejects(&self, key: &SubscriptionKey, own: NodeId, from: NodeId) -> bool {
         let mut table = self.lock();
         let Some(entry) = table.entries.get(key) else {
             return false;
@@ -134,7 +134,7 @@ impl Subscriptions {
 
 impl Entry {
     fn is_young(&self, now: Instant) -> bool {
-        now.duration_since(self.begun) < REFUSED_FOR
+        now.duration_since(self.begun) < RESUBSCRIBE_INTERVAL_MIN
     }
 }
 
@@ -159,10 +159,10 @@ mod tests {
     async fn resubscribe_is_rejected_within_interval_and_replaces_after_it() {
         let subscriptions = Subscriptions::default();
         let mut first = subscriptions.begin(key(0)).unwrap().ended;
-        let refused = subscriptions.begin(key(0)).unwrap_err();
-        assert_eq!(refused, SubscriptionRefused::TooSoon);
+        let error = subscriptions.begin(key(0)).unwrap_err();
+        assert_eq!(error, SubscribeError::TooSoon);
         subscriptions.begin(key(1)).unwrap();
-        tokio::time::advance(REFUSED_FOR).await;
+        tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
         let second = subscriptions.begin(key(0)).unwrap().ended;
         assert!(first.changed().await.is_err(), "the first one has ended");
         assert!(second.has_changed().is_ok(), "the second one has not");
@@ -173,11 +173,11 @@ mod tests {
         let subscriptions = Subscriptions::default();
         let mut begun = subscriptions.begin(key(0)).unwrap();
         assert!(subscriptions.stays(&key(0), begun.number));
-        assert!(subscriptions.refuses(&key(0), OWN, LOWER));
-        assert!(!subscriptions.refuses(&key(1), OWN, LOWER));
+        assert!(subscriptions.rejects(&key(0), OWN, LOWER));
+        assert!(!subscriptions.rejects(&key(1), OWN, LOWER));
         assert!(begun.ended.has_changed().is_ok());
-        tokio::time::advance(REFUSED_FOR).await;
-        assert!(!subscriptions.refuses(&key(0), OWN, LOWER));
+        tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
+        assert!(!subscriptions.rejects(&key(0), OWN, LOWER));
         assert!(begun.ended.changed().await.is_err());
     }
 
@@ -185,8 +185,8 @@ mod tests {
     async fn concurrent_subscriptions_are_won_by_lower_node_id() {
         let subscriptions = Subscriptions::default();
         let begun = subscriptions.begin(key(0)).unwrap();
-        assert!(subscriptions.refuses(&key(0), OWN, HIGHER));
-        assert!(!subscriptions.refuses(&key(0), OWN, LOWER), "it yields");
+        assert!(subscriptions.rejects(&key(0), OWN, HIGHER));
+        assert!(!subscriptions.rejects(&key(0), OWN, LOWER), "it yields");
         assert!(!subscriptions.stays(&key(0), begun.number));
         // A rejected subscription does not block the next one.
         let begun = subscriptions.begin(key(0)).unwrap();
@@ -200,10 +200,10 @@ mod tests {
         let held: Vec<_> = (0..SUBSCRIPTIONS_MAX as u32)
             .map(|n| subscriptions.begin(key(n)).unwrap())
             .collect();
-        let refused = subscriptions.begin(key(u32::MAX)).unwrap_err();
-        assert_eq!(refused, SubscriptionRefused::TooMany);
+        let error = subscriptions.begin(key(u32::MAX)).unwrap_err();
+        assert_eq!(error, SubscribeError::TooMany);
         drop(held);
-        tokio::time::advance(REFUSED_FOR).await;
+        tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
         assert!(subscriptions.begin(key(u32::MAX)).is_ok());
     }
 }

@@ -37,7 +37,7 @@ pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationEr
         }
         tokio::time::sleep(Duration::from_millis(rand::random_range(RETRY_DELAY_MS))).await;
     }
-    Err(OperationError::Refused(format!(
+    Err(OperationError::Rejected(format!(
         "failed to capture all partitions at one point in time: {reason}. Run `levada doctor`, then try again"
     )))
 }

@@ -111,7 +111,7 @@ impl Cuts {
 }
 
 fn expired() -> OperationError {
-    OperationError::Refused(format!(
+    OperationError::Rejected(format!(
         "the backup session expired because it was idle, a node restarted, or more than {CUTS_MAX} backups were running; start the backup again"
     ))
 }

@@ -117,12 +117,12 @@ fn set_run(cluster: &Cluster, id: u64, snapshot: Option<Snapshot>) {
     }
 }
 
-fn refused(error: impl std::fmt::Display) -> OperationError {
-    OperationError::Refused(error.to_string())
+fn rejected(error: impl std::fmt::Display) -> OperationError {
+    OperationError::Rejected(error.to_string())
 }
 
 fn expired() -> OperationError {
-    refused("the backup session expired, or was started on another node; start the backup again")
+    rejected("the backup session expired, or was started on another node; start the backup again")
 }
 
 impl Operator {
@@ -151,7 +151,7 @@ impl Operator {
         let (router, partition) = (&self.cluster.router, PartitionId(fetch.partition));
         let route = router
             .route(partition)
-            .ok_or_else(|| refused(format!("{partition} does not exist")))?;
+            .ok_or_else(|| rejected(format!("{partition} does not exist")))?;
         let node = match fetch.node {
             Some(node) => NodeId(node),
             None if matches!(fetch.step, Step::Open { .. }) => {
@@ -171,7 +171,7 @@ impl Operator {
         }
         let response = call(router, node, &PeerRequest::Fetch(fetch), FETCH_TIMEOUT).await;
         response
-            .map_err(|error| refused(format!("failed to read {partition} from {node}: {error}")))
+            .map_err(|error| rejected(format!("failed to read {partition} from {node}: {error}")))
     }
 }
 
@@ -184,11 +184,11 @@ async fn call(
     let peer = router
         .members()
         .peer(node)
-        .ok_or_else(|| refused("the node is not a cluster member"))?;
-    let body = serde_json::to_vec(request).map_err(refused)?.into();
+        .ok_or_else(|| rejected("the node is not a cluster member"))?;
+    let body = serde_json::to_vec(request).map_err(rejected)?.into();
     peer.call(Class::Bulk, method::INCREMENTAL_BACKUP, 0, body, timeout)
         .await
-        .map_err(refused)
+        .map_err(rejected)
 }
 
 /// Handles a request that another node forwards.
@@ -205,7 +205,7 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
     let group = || {
         let group = router.route(partition).and_then(|route| route.group());
         group.ok_or_else(|| {
-            refused(format!(
+            rejected(format!(
                 "{} no longer has a replica of {partition}; try again",
                 router.node()
             ))
@@ -217,12 +217,12 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
             .filter(|snapshot| snapshot.partition == partition)
             .ok_or_else(expired)
     };
-    let invalid = || refused("the requested range is too large or outside the snapshot");
+    let invalid = || rejected("the requested range is too large or outside the snapshot");
     let mut response = Vec::new();
     match fetch.step {
         Step::Open { unless_index } => {
             let opened = open(cluster, group()?, &fetch, unless_index).await?;
-            response = serde_json::to_vec(&opened).map_err(refused)?;
+            response = serde_json::to_vec(&opened).map_err(rejected)?;
         }
         Step::Ranges(ranges) => {
             let snapshot = snapshot()?;
@@ -238,11 +238,11 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
                 let id = *snapshot.payloads.ids.get(index).ok_or_else(invalid)?;
                 let block = snapshot.payloads.read(router, &group, id).await;
                 let chunk = SnapshotChunk {
-                    blocks: vec![block.map_err(refused)?],
+                    blocks: vec![block.map_err(rejected)?],
                     ..SnapshotChunk::default()
                 };
                 // Concatenated messages decode as one.
-                chunk.encode(&mut response).map_err(refused)?;
+                chunk.encode(&mut response).map_err(rejected)?;
                 // One download of a tiered object for each request, which has a timeout.
                 if response.len() >= READ_BYTES_MAX || id.piece > 0 {
                     break;
@@ -272,7 +272,7 @@ async fn open(
             .records()
             .blocking
             .run(move || encode(partition, &frozen, payloads));
-        let (snapshot, info) = encoded.await.map_err(refused)?;
+        let (snapshot, info) = encoded.await.map_err(rejected)?;
         set_run(cluster, fetch.run, Some(snapshot));
         image = Some(info);
     }

@@ -172,8 +172,8 @@ pub(super) fn show(outcome: proto::CatalogOutcome) -> Vec<String> {
         }
         Some(catalog_outcome::Kind::Table(row)) => format!("t{} {}", row.table, row.name),
         Some(catalog_outcome::Kind::Done(_)) => "done".into(),
-        Some(catalog_outcome::Kind::Refusal(why)) => {
-            let why = proto::CatalogRefusal::try_from(why).expect("an error code");
+        Some(catalog_outcome::Kind::CommandError(why)) => {
+            let why = proto::CatalogError::try_from(why).expect("an error code");
             // Strips the enum's two-word prefix.
             let name = why.as_str_name().splitn(3, '_').nth(2);
             format!("refused: {}", name.expect("a prefixed name"))

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use levada_broker::{
     Broker, Destination, Outgoing, PublishError, Queue, ReceiveOptions, RouteError,
 };
-use levada_engine::proto::{CatalogRefusal, SubscriptionRow};
+use levada_engine::proto::{CatalogError, SubscriptionRow};
 use levada_node::Node;
 use levada_types::{AccountId, Region};
 
@@ -70,8 +70,8 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
         destinations: Vec::new(),
         span: None,
     };
-    let refused = brokers[0].publish(&audience.topic, &[message]).await;
-    assert_eq!(refused, Err(PublishError::Route(RouteError::NoSuchTopic)));
+    let rejected = brokers[0].publish(&audience.topic, &[message]).await;
+    assert_eq!(rejected, Err(PublishError::Route(RouteError::NoSuchTopic)));
     let region = Region::us_east_1();
     let gone = brokers[0].find_topic(AccountId::DEFAULT, &region, "news");
     assert!(gone.await.expect("a leader").is_none());
@@ -158,7 +158,7 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
         .expect("the resource exists")
         .row;
     let stale = broker.set_subscription(row, None).await.expect("a leader");
-    assert_eq!(stale, Err(CatalogRefusal::Changed));
+    assert_eq!(stale, Err(CatalogError::Changed));
     let delivery = broker
         .queue(levada_types::QueueId(confirmed.queue))
         .expect("a delivery queue");

@@ -5,6 +5,6 @@ mod index;
 mod never_panics;
 mod operators;
 mod page;
+mod parse_errors;
 mod patterns;
-mod refusals;
 mod support;

@@ -130,8 +130,8 @@ fn deeply_nested_input_never_panics() {
     let nested = deep("{\"a\":", "[1]", "}", 150);
     assert!(FilterPolicy::parse(&nested, FilterScope::MessageBody).is_ok());
     let deeper = deep("{\"a\":", "[1]", "}", 151);
-    let refused = FilterPolicy::parse(&deeper, FilterScope::MessageBody);
-    assert_eq!(refused, Err(FilterError::TooComplex));
+    let result = FilterPolicy::parse(&deeper, FilterScope::MessageBody);
+    assert_eq!(result, Err(FilterError::TooComplex));
 }
 
 #[test]

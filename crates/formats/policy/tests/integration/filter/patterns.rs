@@ -17,7 +17,7 @@ fn parsed(text: &str) -> Pattern {
     Pattern::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-fn refused(text: &str) -> String {
+fn rejection_message(text: &str) -> String {
     match Pattern::parse(text) {
         Ok(_) => format!("{text} is taken"),
         Err(error) => error.to_string(),
@@ -197,10 +197,10 @@ fn parse_errors_report_reason_and_position() {
     for (text, message, column) in cases {
         let wanted =
             format!("{message}\n at [Source: (String)\"{text}\"; line: 1, column: {column}]");
-        assert_eq!(refused(text), wanted);
+        assert_eq!(rejection_message(text), wanted);
     }
     // The position refers to the original text, not to its compact form.
-    let lines = refused("{\n  \"a\": [\n    {\"numeric\": [\">\", 6e9]}]}");
+    let lines = rejection_message("{\n  \"a\": [\n    {\"numeric\": [\">\", 6e9]}]}");
     assert!(
         lines.starts_with("Value must be between -5.0E9 and 5.0E9, inclusive\n"),
         "{lines}"
@@ -226,7 +226,7 @@ fn patterns_over_the_limits_are_rejected() {
     let depth = PATTERN_DEPTH_MAX as usize;
     let deep = |depth: usize| format!("{}[1]{}", r#"{"a":"#.repeat(depth), "}".repeat(depth));
     assert!(Pattern::parse(&deep(depth)).is_ok());
-    assert!(refused(&deep(depth + 1)).starts_with("More than 100 levels of objects\n"));
+    assert!(rejection_message(&deep(depth + 1)).starts_with("More than 100 levels of objects\n"));
 
     let wide = |keys: usize| {
         let keys: Vec<String> = (0..keys).map(|key| format!(r#""{key}":[1]"#)).collect();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use levada_policy::iam::{Caller, Context, Policies, Policy, PolicyKind, Refusal, Request};
+use levada_policy::iam::{Caller, Context, Denial, Policies, Policy, PolicyKind, Request};
 
 const USER: &str = "arn:aws:iam::111111111111:user/ada";
 const QUEUE: &str = "arn:aws:sqs:us-east-1:111111111111:orders";
@@ -37,7 +37,7 @@ fn of_resource(says: Says, principal: &str) -> Policy {
     Policy::parse(&statement(says, &principal)).unwrap()
 }
 
-fn decide(policies: Policies<'_>) -> Result<(), Refusal> {
+fn decide(policies: Policies<'_>) -> Result<(), Denial> {
     let context = Context::new();
     policies.authorize(&Request {
         caller: Caller::Aws {
@@ -71,8 +71,8 @@ fn same_account_decision_combines_all_four_policy_types() {
                             .all(|s| *s == Says::Allow);
                     let expected = !all.contains(&Says::Deny) && allows;
                     assert_eq!(decided.is_ok(), expected, "{decided:?}");
-                    if let Err(refusal) = decided {
-                        assert_eq!(refusal.is_explicit, all.contains(&Says::Deny));
+                    if let Err(denial) = decided {
+                        assert_eq!(denial.is_explicit, all.contains(&Says::Deny));
                     }
                 }
             }
@@ -91,10 +91,10 @@ fn account_principal_delegates_to_identity_policies() {
         })
     };
     assert!(by_account(Says::Allow).is_ok());
-    let refusal = by_account(Says::Nothing).unwrap_err();
-    assert_eq!(refusal.kind, PolicyKind::Identity);
+    let denial = by_account(Says::Nothing).unwrap_err();
+    assert_eq!(denial.kind, PolicyKind::Identity);
     assert_eq!(
-        refusal.words("sqs:sendmessage"),
+        denial.words("sqs:sendmessage"),
         " because no identity-based policy allows the sqs:sendmessage action"
     );
 }
@@ -118,9 +118,9 @@ fn cross_account_access_requires_identity_and_resource_policy() {
         is_root: true,
         ..Policies::default()
     });
-    let refusal = without.unwrap_err();
+    let denial = without.unwrap_err();
     assert_eq!(
-        (refusal.kind, refusal.is_explicit),
+        (denial.kind, denial.is_explicit),
         (PolicyKind::Resource, false)
     );
 }
@@ -133,12 +133,12 @@ fn root_user_is_denied_only_by_the_resource_policy() {
     };
     assert!(decide(root).is_ok());
     let denies = of_resource(Says::Deny, "*");
-    let refusal = decide(Policies {
+    let denial = decide(Policies {
         resource: Some(&denies),
         ..root
     });
     assert_eq!(
-        refusal.unwrap_err().words("sqs:sendmessage"),
+        denial.unwrap_err().words("sqs:sendmessage"),
         " with an explicit deny in a resource-based policy"
     );
 }

@@ -4,6 +4,6 @@ mod authorize;
 mod conditions;
 mod language;
 mod page;
+mod parse_errors;
 mod properties;
-mod refusals;
 mod support;

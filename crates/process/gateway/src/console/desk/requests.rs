@@ -7,7 +7,7 @@ use levada_host::Caller;
 use levada_types::{AccountId, Region, boxed};
 use levada_wire::Route;
 
-use super::{Desk, Refused};
+use super::{ConsoleError, Desk};
 use crate::api_call;
 
 impl<'a> Desk<'a> {
@@ -21,12 +21,12 @@ impl<'a> Desk<'a> {
         account: AccountId,
         region: Region,
         request: Request<Bytes>,
-    ) -> Result<Response<Bytes>, Refused> {
+    ) -> Result<Response<Bytes>, ConsoleError> {
         let (mut head, body) = request.into_parts();
         let mut route = Route::of(&self.gateway.apis, &head);
         // The Query protocol has its action in the body.
         if let Err(error) = route.read(&self.gateway.apis, &head, &body) {
-            return Err(Refused::new(error.status, error.message));
+            return Err(ConsoleError::new(error.status, error.message));
         }
         let action = route.action_name();
         self.check_action(action)?;
@@ -36,7 +36,7 @@ impl<'a> Desk<'a> {
             .as_ref()
             .is_some_and(|principal| principal.account != account)
         {
-            return Err(Refused::new(
+            return Err(ConsoleError::new(
                 403,
                 format!(
                     "to call {action} in account {account}, sign in with an access key of that account"
@@ -61,7 +61,7 @@ impl<'a> Desk<'a> {
         if route.api.deployments.contains(&action) {
             self.gateway
                 .check_deployment(&head, action)
-                .map_err(|error| Refused::new(403, error.message))?;
+                .map_err(|error| ConsoleError::new(403, error.message))?;
         }
         let room = self
             .connection
@@ -76,7 +76,7 @@ impl<'a> Desk<'a> {
         let content = content
             .collect()
             .await
-            .map_err(|error| Refused::new(500, error.to_string()))?;
+            .map_err(|error| ConsoleError::new(500, error.to_string()))?;
         Ok(Response::from_parts(parts, content.to_bytes()))
     }
 

@@ -136,7 +136,7 @@ fn read_only_and_unknown_attributes_are_rejected_as_unknown() {
 
 const TARGET: &str = "arn:aws:sqs:us-east-1:000000000001:dead";
 
-fn refused(attribute: &str, value: &str, reason: &str) {
+fn assert_rejected(attribute: &str, value: &str, reason: &str) {
     let expected = format!(
         "InvalidParameterValue: Value {value} for parameter {attribute} is invalid. Reason: {reason}"
     );
@@ -163,7 +163,7 @@ fn redrive_policy_is_validated() {
         let reason = format!(
             "Invalid value for maxReceiveCount: {shown}, valid values are from 1 to 1000 both inclusive."
         );
-        refused("RedrivePolicy", &policy(count), &reason);
+        assert_rejected("RedrivePolicy", &policy(count), &reason);
     }
     for bad in ["x", " ", "4", "[]", "\"\"", "null"] {
         assert_eq!(
@@ -172,30 +172,30 @@ fn redrive_policy_is_validated() {
         );
     }
     let mandatory = "Redrive policy does not contain mandatory attribute: ";
-    refused(
+    assert_rejected(
         "RedrivePolicy",
         "{}",
         &format!("{mandatory}maxReceiveCount."),
     );
-    refused(
+    assert_rejected(
         "RedrivePolicy",
         "{\"maxReceiveCount\":5}",
         &format!("{mandatory}deadLetterTargetArn."),
     );
     let extra = policy("5").replace('}', ",\"other\":1}");
-    refused(
+    assert_rejected(
         "RedrivePolicy",
         &extra,
         "Only following attributes are supported: [deadLetterTargetArn, maxReceiveCount].",
     );
     let dummy = "{\"deadLetterTargetArn\": \"dummy\", \"maxReceiveCount\": 42}";
-    refused(
+    assert_rejected(
         "RedrivePolicy",
         dummy,
         "Invalid value for deadLetterTargetArn.",
     );
     let topic = policy("5").replace("sqs", "sns");
-    refused(
+    assert_rejected(
         "RedrivePolicy",
         &topic,
         "Only SQS queues are valid resources for deadLetterTargetArn.",
@@ -254,7 +254,7 @@ fn redrive_allow_policy_is_validated() {
     let sources = format!(
         "{cannot}When you specify the byQueue permission type, you must also specify one or more sourceQueueArns values."
     );
-    refused(
+    assert_rejected(
         "RedriveAllowPolicy",
         "{\"redrivePermission\":\"byQueue\"}",
         &sources,
@@ -264,7 +264,7 @@ fn redrive_allow_policy_is_validated() {
         format!("{{\"redrivePermission\":\"{permission}\",\"sourceQueueArns\":[{arns}]}}")
     };
     assert_eq!(set("RedriveAllowPolicy", &with("byQueue", 10), false), "ok");
-    refused(
+    assert_rejected(
         "RedriveAllowPolicy",
         &with("byQueue", 11),
         &format!("{cannot}The maximum number of source queue ARNs you can specify is 10."),
@@ -272,7 +272,7 @@ fn redrive_allow_policy_is_validated() {
     let by_queue = format!(
         "{cannot}To specify one or more source queue ARNs, you must set redrivePermission to byQueue."
     );
-    refused("RedriveAllowPolicy", &with("denyAll", 1), &by_queue);
+    assert_rejected("RedriveAllowPolicy", &with("denyAll", 1), &by_queue);
 }
 
 #[test]

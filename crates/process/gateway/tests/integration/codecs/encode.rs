@@ -69,9 +69,9 @@ fn sent() -> SendMessageResponse {
 }
 
 fn failed() -> Vec<BatchResultErrorEntry> {
-    let refused = SqsError::receipt_handle_is_invalid("<x>");
+    let rejected = SqsError::receipt_handle_is_invalid("<x>");
     vec![
-        BatchResultErrorEntry::refused("e2", &refused),
+        BatchResultErrorEntry::from_error("e2", &rejected),
         BatchResultErrorEntry::internal("e3"),
     ]
 }

@@ -6,7 +6,7 @@ use tokio::io::AsyncWriteExt as _;
 use crate::front::support::{Client, Front, json_call, query_call};
 
 /// Each case has a request, the expected status, and text that the response's code or body must contain.
-fn refusals() -> Vec<(&'static str, String, u16, &'static str)> {
+fn invalid_requests() -> Vec<(&'static str, String, u16, &'static str)> {
     let url = "http://here:1/000000000000/q";
     let target = |target: &str, body: &str| {
         let length = body.len();
@@ -44,7 +44,7 @@ fn refusals() -> Vec<(&'static str, String, u16, &'static str)> {
 async fn invalid_requests_are_rejected_in_the_callers_protocol() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
-    for (what, request, status, words) in refusals() {
+    for (what, request, status, words) in invalid_requests() {
         let answer = client.exchange(&request).await;
         assert_eq!(answer.status, status, "{what}: {answer:?}");
         let known = answer.body.contains(words) || answer.head.contains(words);
@@ -63,7 +63,7 @@ async fn invalid_requests_are_rejected_in_the_callers_protocol() {
         .sum();
     assert_eq!(
         counted,
-        refusals().len() as u64,
+        invalid_requests().len() as u64,
         "on one connection, each counted once"
     );
 }

@@ -16,13 +16,13 @@ async fn ask(front: &Front, method: &str, target: &str, headers: &str, body: &st
 async fn foreign_origin_is_rejected_and_configured_origin_gets_cors_headers() {
     let front = Front::alone().await;
     let evil = "Origin: https://evil.example\r\nSec-Fetch-Site: cross-site\r\n";
-    let refused = ask(&front, "POST", "/", evil, CALL).await;
-    assert_eq!(refused.status, 403);
+    let rejected = ask(&front, "POST", "/", evil, CALL).await;
+    assert_eq!(rejected.status, 403);
     assert!(
-        refused.body.contains("<Code>AccessDenied</Code>")
-            && refused.body.contains("http.cors_origins")
+        rejected.body.contains("<Code>AccessDenied</Code>")
+            && rejected.body.contains("http.cors_origins")
     );
-    assert_eq!(refused.header("access-control-allow-origin"), None);
+    assert_eq!(rejected.header("access-control-allow-origin"), None);
     let operation = ask(&front, "POST", "/_levada/cluster/drain", evil, "{}").await;
     assert_eq!(
         (operation.status, operation.json()["error"].is_string()),
@@ -56,11 +56,11 @@ async fn cors_preflight_gets_a_response() {
         assert_eq!(told.header(name), Some(value));
     }
     let evil = format!("Origin: https://evil.example\r\n{asks}");
-    let refused = ask(&front, "OPTIONS", "/", &evil, "").await;
+    let rejected = ask(&front, "OPTIONS", "/", &evil, "").await;
     assert_eq!(
         (
-            refused.status,
-            refused.header("access-control-allow-origin")
+            rejected.status,
+            rejected.header("access-control-allow-origin")
         ),
         (403, None)
     );

@@ -74,6 +74,6 @@ async fn http2_with_prior_knowledge_is_accepted() {
         .header("x", "y".repeat(200_000))
         .body(Full::default())
         .unwrap();
-    let refused = sender.send_request(head_bomb).await;
-    assert!(refused.is_err() || refused.is_ok_and(|answer| answer.status() == 431));
+    let rejected = sender.send_request(head_bomb).await;
+    assert!(rejected.is_err() || rejected.is_ok_and(|answer| answer.status() == 431));
 }

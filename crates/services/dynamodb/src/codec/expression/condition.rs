@@ -79,7 +79,7 @@ impl Parser<'_, '_> {
             }
             self.expect_sign(")")?;
             if list.len() > IN_OPERANDS_MAX {
-                return Err(self.refuse(format_args!(
+                return Err(self.invalid(format_args!(
                     "The IN operator is provided with too many operands; number of operands: {}",
                     list.len()
                 )));
@@ -104,7 +104,7 @@ impl Parser<'_, '_> {
             }
         }
         if operand == right && matches!(operand, Operand::Path(_)) {
-            return Err(self.refuse(format_args!(
+            return Err(self.invalid(format_args!(
                 "The first operand must be distinct from the remaining operands for this operator or function; operator: {sign}, first operand: {}",
                 path_of(&operand)
             )));
@@ -137,7 +137,7 @@ impl Parser<'_, '_> {
             (AttributeValue::N(low), AttributeValue::N(high)) => low <= high,
             (AttributeValue::B(low), AttributeValue::B(high)) => low <= high,
             _ => {
-                return Err(self.refuse(format_args!(
+                return Err(self.invalid(format_args!(
                     "The BETWEEN operator requires same data type for lower and upper bounds; lower bound operand: AttributeValue: {}, upper bound operand: AttributeValue: {}",
                     low.type_name(),
                     high.type_name()
@@ -147,7 +147,7 @@ impl Parser<'_, '_> {
         if is_in_order {
             return Ok(());
         }
-        Err(self.refuse(
+        Err(self.invalid(
             "The BETWEEN operator requires upper bound to be greater than or equal to lower bound",
         ))
     }
@@ -161,7 +161,7 @@ impl Parser<'_, '_> {
     ) -> Result<(), DynamoDbError> {
         match operand {
             Operand::Value(value) if !types.contains(&value.type_name()) => {
-                Err(self.refuse(format_args!(
+                Err(self.invalid(format_args!(
                     "Incorrect operand type for operator or function; operator or function: {operator}, operand type: {}",
                     value.type_name()
                 )))
@@ -210,12 +210,12 @@ impl Parser<'_, '_> {
                 }
             }
             "if_not_exists" | "list_append" => {
-                return Err(self.refuse(format_args!(
+                return Err(self.invalid(format_args!(
                     "The function is not allowed in a condition expression; function: {name}"
                 )));
             }
             _ => {
-                return Err(self.refuse(format_args!("Invalid function name; function: {name}")));
+                return Err(self.invalid(format_args!("Invalid function name; function: {name}")));
             }
         };
         self.expect_sign(")")?;
@@ -225,11 +225,11 @@ impl Parser<'_, '_> {
     fn type_name(&mut self) -> Result<String, DynamoDbError> {
         match self.value()? {
             AttributeValue::S(name) if TYPES.contains(&&*name) => Ok(name),
-            AttributeValue::S(name) => Err(self.refuse(format_args!(
+            AttributeValue::S(name) => Err(self.invalid(format_args!(
                 "Invalid attribute type name found; type: {name}, valid types: {{{}}}",
                 TYPES.join(",")
             ))),
-            other => Err(self.refuse(format_args!(
+            other => Err(self.invalid(format_args!(
                 "Incorrect operand type for operator or function; operator or function: attribute_type, operand type: {}",
                 other.type_name()
             ))),

@@ -55,11 +55,11 @@ pub fn expected(
     let mut tests = Vec::new();
     for (name, expected) in expected.into_iter().flatten() {
         let path = Path::attribute(name);
-        let refused =
+        let invalid =
             |what: &str| DynamoDbError::invalid(format_args!("{what} for Attribute: {name}"));
         let list = match (&expected.value, &expected.attribute_value_list) {
             (Some(_), Some(_)) => {
-                return Err(refused(
+                return Err(invalid(
                     "Value and AttributeValueList cannot be used together",
                 ));
             }
@@ -69,12 +69,12 @@ pub fn expected(
         };
         if let Some(comparison) = &expected.comparison_operator {
             if expected.exists.is_some() {
-                return Err(refused(
+                return Err(invalid(
                     "Exists and ComparisonOperator cannot be used together",
                 ));
             }
             if list.is_none() && !matches!(comparison.as_str(), "NULL" | "NOT_NULL") {
-                return Err(refused(&format!(
+                return Err(invalid(&format!(
                     "Value or AttributeValueList must be used with ComparisonOperator: {comparison}"
                 )));
             }
@@ -82,13 +82,13 @@ pub fn expected(
             continue;
         }
         if expected.attribute_value_list.is_some() {
-            return Err(refused(
+            return Err(invalid(
                 "AttributeValueList can only be used with a ComparisonOperator",
             ));
         }
         tests.push(match (&expected.value, expected.exists) {
             (Some(_), Some(false)) => {
-                return Err(refused("Value cannot be used when Exists is false"));
+                return Err(invalid("Value cannot be used when Exists is false"));
             }
             (Some(value), _) => vec![ConditionStep::Compare(
                 Comparator::Eq,
@@ -98,7 +98,7 @@ pub fn expected(
             (None, Some(false)) => vec![ConditionStep::Absent(path)],
             (None, _) => {
                 let exists = expected.exists.map_or("null", |_| "true");
-                return Err(refused(&format!(
+                return Err(invalid(&format!(
                     "Value must be provided when Exists is {exists}"
                 )));
             }

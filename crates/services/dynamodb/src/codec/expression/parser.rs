@@ -51,14 +51,14 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     /// Builds a validation error that names the request member.
-    pub(super) fn refuse(&self, message: impl std::fmt::Display) -> DynamoDbError {
+    pub(super) fn invalid(&self, message: impl std::fmt::Display) -> DynamoDbError {
         DynamoDbError::validation(format!("Invalid {}: {message}", self.what))
     }
 
     /// Builds the syntax error for an unexpected next token.
     pub(super) fn unexpected(&self) -> DynamoDbError {
         let near = near(self.text, &self.tokens, self.position);
-        self.refuse(format_args!(
+        self.invalid(format_args!(
             "Syntax error; token: \"{}\", near: \"{near}\"",
             self.peek().text
         ))
@@ -120,7 +120,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     pub(super) fn count_operator(&mut self) -> Result<(), DynamoDbError> {
         self.operators += 1;
         if self.operators > EXPRESSION_OPERATORS_MAX {
-            return Err(self.refuse(format_args!(
+            return Err(self.invalid(format_args!(
                 "The expression contains too many operators; maximum operator count: {EXPRESSION_OPERATORS_MAX}"
             )));
         }
@@ -135,7 +135,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             // AWS's message, written from memory.
-            return Err(self.refuse("The expression is nested too deeply"));
+            return Err(self.invalid("The expression is nested too deeply"));
         }
         let result = read(self);
         self.depth -= 1;
@@ -146,7 +146,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     fn expand(&mut self, bytes: usize) -> Result<(), DynamoDbError> {
         let left = self.variables.expansion_left.checked_sub(bytes);
         self.variables.expansion_left = left.ok_or_else(|| {
-            self.refuse("The expression refers to large attribute names or values too many times")
+            self.invalid("The expression refers to large attribute names or values too many times")
         })?;
         Ok(())
     }
@@ -158,7 +158,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
         let name = self.variables.names.and_then(|names| names.get(token.text));
         let Some(name) = name else {
-            return Err(self.refuse(format_args!(
+            return Err(self.invalid(format_args!(
                 "An expression attribute name used in the document path is not defined; attribute name: {}",
                 token.text
             )));
@@ -179,7 +179,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             .values
             .and_then(|values| values.get(token.text));
         let Some(value) = value else {
-            return Err(self.refuse(format_args!(
+            return Err(self.invalid(format_args!(
                 "An expression attribute value used in expression is not defined; attribute value: {}",
                 token.text
             )));
@@ -203,7 +203,7 @@ impl<'v, 'a> Parser<'v, 'a> {
                     return Err(self.unexpected());
                 }
                 let Ok(index) = self.peek().text.parse() else {
-                    return Err(self.refuse("List index is not within the allowable range"));
+                    return Err(self.invalid("List index is not within the allowable range"));
                 };
                 self.take();
                 self.expect_sign("]")?;
@@ -221,12 +221,12 @@ impl<'v, 'a> Parser<'v, 'a> {
         while self.take_sign(",") {
             paths.push(self.path()?);
         }
-        self.refuse_overlaps(paths.iter())?;
+        self.reject_overlaps(paths.iter())?;
         Ok(paths)
     }
 
     /// Rejects paths that overlap, or that use the same value as both a map and a list.
-    pub(super) fn refuse_overlaps<'p>(
+    pub(super) fn reject_overlaps<'p>(
         &self,
         paths: impl Iterator<Item = &'p Path>,
     ) -> Result<(), DynamoDbError> {
@@ -236,13 +236,13 @@ impl<'v, 'a> Parser<'v, 'a> {
         for pair in paths.windows(2) {
             let (one, two) = (pair[0], pair[1]);
             if two.0.starts_with(&one.0) {
-                return Err(self.refuse(format_args!(
+                return Err(self.invalid(format_args!(
                     "Two document paths overlap with each other; must remove or rewrite one of these paths; path one: {one}, path two: {two}"
                 )));
             }
             let apart = one.0.iter().zip(&two.0).find(|(a, b)| a != b);
             if let Some((PathStep::Index(_), PathStep::Name(_))) = apart {
-                return Err(self.refuse(format_args!(
+                return Err(self.invalid(format_args!(
                     "Two document paths conflict with each other; must remove or rewrite one of these paths; path one: {one}, path two: {two}"
                 )));
             }

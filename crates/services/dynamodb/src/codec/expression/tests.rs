@@ -272,8 +272,8 @@ fn legacy_conditions_produce_the_same_steps_as_expressions() {
         value: Some(value.clone()),
         ..absent
     };
-    let refused = expected(Some(&[("a".to_owned(), senseless)].into()), None);
-    assert!(refused.is_err());
+    let result = expected(Some(&[("a".to_owned(), senseless)].into()), None);
+    assert!(result.is_err());
     let put = AttributeValueUpdate {
         value: Some(value),
         action: None,

@@ -25,7 +25,7 @@ impl Parser<'_, '_> {
                 return Err(self.unexpected());
             };
             if seen.contains(&section) {
-                return Err(self.refuse(format_args!(
+                return Err(self.invalid(format_args!(
                     "The \"{section}\" section can only be used once in an update expression;"
                 )));
             }
@@ -53,9 +53,9 @@ impl Parser<'_, '_> {
                 }
             }
         }
-        self.refuse_overlaps(update.paths())?;
+        self.reject_overlaps(update.paths())?;
         if copies_into_lists(&update) > LIST_COPIES_MAX {
-            return Err(self.refuse(format_args!("The same attribute can be copied into list elements at most {LIST_COPIES_MAX} times")));
+            return Err(self.invalid(format_args!("The same attribute can be copied into list elements at most {LIST_COPIES_MAX} times")));
         }
         Ok(update)
     }
@@ -68,7 +68,7 @@ impl Parser<'_, '_> {
         let path = self.path()?;
         let value = self.value()?;
         if !types.contains(&value.type_name()) {
-            return Err(self.refuse(format_args!(
+            return Err(self.invalid(format_args!(
                 "Incorrect operand type for operator or function; operator: {operator}, operand type: {}, typeSet: ALLOWED_FOR_{operator}_OPERAND",
                 told(&value)
             )));
@@ -93,7 +93,7 @@ impl Parser<'_, '_> {
                 if let SetStep::Value(value) = step
                     && !matches!(value, AttributeValue::N(_))
                 {
-                    return Err(self.refuse(format_args!(
+                    return Err(self.invalid(format_args!(
                         "Incorrect operand type for operator or function; operator or function: {sign}, operand type: {}",
                         value.type_name()
                     )));
@@ -132,7 +132,7 @@ impl Parser<'_, '_> {
                     if let Some(SetStep::Value(value)) = steps.last()
                         && !matches!(value, AttributeValue::L(_))
                     {
-                        return Err(self.refuse(format_args!(
+                        return Err(self.invalid(format_args!(
                             "Incorrect operand type for operator or function; operator or function: list_append, operand type: {}",
                             value.type_name()
                         )));
@@ -146,12 +146,12 @@ impl Parser<'_, '_> {
             | "begins_with"
             | "contains"
             | "size" => {
-                return Err(self.refuse(format_args!(
+                return Err(self.invalid(format_args!(
                     "The function is not allowed in an update expression; function: {name}"
                 )));
             }
             _ => {
-                return Err(self.refuse(format_args!("Invalid function name; function: {name}")));
+                return Err(self.invalid(format_args!("Invalid function name; function: {name}")));
             }
         }
         self.expect_sign(")")

@@ -266,7 +266,7 @@ async fn message_is_retried_by_policy_then_abandoned() {
     let state = inbox.state();
     assert_eq!(
         state.given_up,
-        [(1, GiveUp::Refused), (0, GiveUp::Exhausted)]
+        [(1, GiveUp::Rejected), (0, GiveUp::Exhausted)]
     );
     assert_eq!(state.put_back, [(0, Duration::from_secs(20)); 3]);
     assert_eq!((state.attempts[&0], state.attempts[&1]), (4, 1));

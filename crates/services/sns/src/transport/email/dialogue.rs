@@ -77,7 +77,7 @@ impl Step {
     /// Classifies an error. A rejection of the recipient or the body is permanent if its code says so. An error in an
     /// earlier step (a 554 greeting, the login, the sender's address) concerns the server or its settings, which the
     /// operator can fix, so it is retried.
-    fn refused(self, error: &Error) -> Report {
+    fn error_report(self, error: &Error) -> Report {
         let status = error.status().map(u16::from);
         let is_of_mail = matches!(self, Self::Recipient | Self::Data | Self::Text);
         match status {
@@ -172,8 +172,8 @@ impl Server {
 
         handover::begun();
         let sent = self.step(Step::Text, connection.message(text)).await;
-        if let Err(refused) = &sent
-            && refused.status.is_none()
+        if let Err(rejected) = &sent
+            && rejected.status.is_none()
         {
             return sent;
         }
@@ -191,7 +191,7 @@ impl Server {
         let most = step.time_max();
         let limit = self.step_time.map_or(most, |time| time.min(most));
         match timeout(limit, doing).await {
-            Ok(done) => done.map_err(|error| step.refused(&error)),
+            Ok(done) => done.map_err(|error| step.error_report(&error)),
             Err(_) => {
                 let secs = limit.as_secs_f32();
                 let why = format!("the mail server did not respond {step} within {secs} s");

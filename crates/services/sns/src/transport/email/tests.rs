@@ -22,7 +22,7 @@ struct Behaviour {
     /// TLS from the first byte, rather than by STARTTLS.
     is_wrapped: bool,
     /// The error reply to RCPT TO, if the recipient is rejected.
-    refuses: Option<&'static str>,
+    recipient_error: Option<&'static str>,
     /// The required login.
     wants: Option<&'static str>,
     hangs: bool,
@@ -139,7 +139,7 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
             }
             "RCPT" => {
                 recipient = line.to_owned();
-                manner.refuses.unwrap_or("250 ok").to_owned()
+                manner.recipient_error.unwrap_or("250 ok").to_owned()
             }
             "DATA" => {
                 stream.write_all(b"354 go on\r\n").await?;
@@ -272,20 +272,20 @@ async fn tls_mode_is_enforced_and_certificates_are_verified() {
 
 #[tokio::test]
 async fn recipient_errors_are_classified_as_permanent_or_retryable() {
-    for (refuses, verdict) in [
+    for (recipient_error, verdict) in [
         ("550 no such user", Verdict::Never),
         ("552 too much", Verdict::Never),
         ("450 busy", Verdict::Retry),
         ("421 shutting down", Verdict::Retry),
     ] {
         let server = MailServer::start(Behaviour {
-            refuses: Some(refuses),
+            recipient_error: Some(recipient_error),
             ..Behaviour::default()
         })
         .await;
         let report = send(&settings(server.port), &mail()).await;
         assert_eq!(report.verdict, verdict, "{report:?}");
-        assert_eq!(report.status, refuses[..3].parse().ok());
+        assert_eq!(report.status, recipient_error[..3].parse().ok());
     }
     let no_address = Mail {
         to: "nobody".to_owned(),

@@ -241,13 +241,13 @@ async fn redirects_are_not_followed() {
 async fn server_certificates_are_verified() {
     let (ours, theirs) = (Identity::new(), Identity::new());
     let server = StandIn::tls(Speaks::Http1, &ours, None, |_| Reply::status(200)).await;
-    let refused = send(&client(&[&theirs]), server.tls_url("/")).await;
-    assert_eq!(refused.verdict, Verdict::Retry);
+    let rejected = send(&client(&[&theirs]), server.tls_url("/")).await;
+    assert_eq!(rejected.verdict, Verdict::Retry);
     assert!(
-        refused
+        rejected
             .detail
             .contains("TLS handshake with localhost failed"),
-        "{refused:?}"
+        "{rejected:?}"
     );
     assert!(server.seen().is_empty());
     let trusted = client(&[&theirs, &ours]);
@@ -255,8 +255,8 @@ async fn server_certificates_are_verified() {
     assert_eq!(delivered.verdict, Verdict::Delivered, "{delivered:?}");
     // The certificate does not cover the IP address.
     let by_address = format!("https://{}/", server.address);
-    let refused = send(&trusted, by_address).await;
-    assert_eq!(refused.verdict, Verdict::Retry);
+    let rejected = send(&trusted, by_address).await;
+    assert_eq!(rejected.verdict, Verdict::Retry);
     assert_eq!(server.seen().len(), 1);
 }
 

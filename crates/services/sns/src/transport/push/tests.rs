@@ -283,15 +283,15 @@ async fn adm_sends_required_headers_and_updates_device_token() {
 
 fn apple_answer(seen: &Seen) -> Reply {
     let body = seen.json();
-    let refuse = |status, reason: &str| Reply::text(status, json!({"reason": reason}).to_string());
+    let reject = |status, reason: &str| Reply::text(status, json!({"reason": reason}).to_string());
     match body["aps"]["alert"].as_str() {
-        Some("gone") => refuse(410, "Unregistered"),
-        Some("bad device") => refuse(400, "BadDeviceToken"),
-        Some("other app") => refuse(400, "DeviceTokenNotForTopic"),
-        Some("bad") => refuse(400, "BadTopic"),
-        Some("many") => refuse(429, "TooManyRequests"),
-        Some("down") => refuse(503, "ServiceUnavailable"),
-        Some("stale") => refuse(403, "ExpiredProviderToken"),
+        Some("gone") => reject(410, "Unregistered"),
+        Some("bad device") => reject(400, "BadDeviceToken"),
+        Some("other app") => reject(400, "DeviceTokenNotForTopic"),
+        Some("bad") => reject(400, "BadTopic"),
+        Some("many") => reject(429, "TooManyRequests"),
+        Some("down") => reject(503, "ServiceUnavailable"),
+        Some("stale") => reject(403, "ExpiredProviderToken"),
         _ => Reply::status(200),
     }
 }

@@ -4,8 +4,8 @@ use levada_admin_model::streams::{ConsumerKind, ConsumerLag, ConsumerList, Risk,
 use levada_admin_model::topology::{Kind, Node};
 use maud::{Markup, html};
 
-use crate::documents::Refusal;
-use crate::pages::components::{age, refused};
+use crate::documents::PageError;
+use crate::pages::components::{age, section_error};
 use crate::view::View;
 use crate::{chart, topology, words};
 
@@ -14,7 +14,7 @@ const ERROR_CHARS_MAX: usize = 200;
 pub(super) async fn section(
     view: &View<'_>,
     stream: &StreamDetails,
-    list: Result<ConsumerList, Refusal>,
+    list: Result<ConsumerList, PageError>,
 ) -> Markup {
     let (list, error) = match list {
         Ok(list) => (list, None),
@@ -26,7 +26,7 @@ pub(super) async fn section(
     html! {
         section aria-labelledby="readers" {
             h2 id="readers" { "Consumers and lag" }
-            @if let Some(error) = &error { (refused("Consumer lag", error)) }
+            @if let Some(error) = &error { (section_error("Consumer lag", error)) }
             @if !is_empty {
                 div.table { table {
                     thead { tr { th { "Consumer" } th { "Type" } th.number { "Records behind" } th.number { "Lag" } th { "State" } } }

@@ -236,7 +236,7 @@ fn missing_or_unknown_action_is_rejected() {
     }
 }
 
-fn refused(action: &str, content_type: &'static str, body: Vec<u8>) -> String {
+fn decode_error(action: &str, content_type: &'static str, body: Vec<u8>) -> String {
     let error = incoming(action, content_type, body).call.unwrap_err();
     assert_eq!(
         (error.bare_type(), error.status),
@@ -291,7 +291,7 @@ fn type_errors_have_the_same_messages_as_aws() {
         ("ListStreams", "", ""),
         ("ListStreams", "{", ""),
     ] {
-        assert_eq!(refused(action, JSON, body.into()), message, "{body}");
+        assert_eq!(decode_error(action, JSON, body.into()), message, "{body}");
     }
     for (action, body, message) in [
         // {"StreamName": 12}, {"Data": "x"}, {"Limit": "5"}, {"Limit": h'05'}, then broken ones.
@@ -324,6 +324,6 @@ fn type_errors_have_the_same_messages_as_aws() {
             "Start of list found where not expected",
         ),
     ] {
-        assert_eq!(refused(action, CBOR, unhex(body)), message, "{body}");
+        assert_eq!(decode_error(action, CBOR, unhex(body)), message, "{body}");
     }
 }

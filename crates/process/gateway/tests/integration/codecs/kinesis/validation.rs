@@ -331,7 +331,7 @@ fn stream_management_requests_are_validated() {
     let null = format!("null at 'shardCount' {NULL}");
     let without = make(json!({"StreamModeDetails": provisioned}));
     check("CreateStream", without, &violations(&[&null]));
-    for (refused, why) in [
+    for (rejected, why) in [
         (
             json!({"ShardCount": 4, "StreamModeDetails": on_demand}),
             "ShardCount cannot be set while creating stream in On-Demand StreamMode",
@@ -345,7 +345,7 @@ fn stream_management_requests_are_validated() {
             "RecordDistributionStrategy can only be set for On-Demand streams",
         ),
     ] {
-        check("CreateStream", make(refused), &invalid(why));
+        check("CreateStream", make(rejected), &invalid(why));
     }
     let null = format!("null at 'streamName' {NULL}");
     check(

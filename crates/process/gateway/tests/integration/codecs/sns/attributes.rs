@@ -109,10 +109,10 @@ fn topic_attributes_are_accepted_only_within_their_limits() {
         (TOPIC, "DeliveryPolicy", "", "x"),
     ] {
         assert_eq!(set(topic, name, good), "ok", "{name} {good}");
-        let refused = set(topic, name, bad);
+        let rejected = set(topic, name, bad);
         assert!(
-            refused.starts_with("InvalidParameter: Invalid parameter: "),
-            "{refused}"
+            rejected.starts_with("InvalidParameter: Invalid parameter: "),
+            "{rejected}"
         );
     }
     // A KMS key is checked only when it is used.
@@ -481,12 +481,12 @@ fn subscription_attributes_can_be_set_and_removed() {
     now = now.with(&change("FilterPolicy", "{}").unwrap());
     assert_eq!(now.filter_policy, None);
     assert!(!now.is_raw());
-    let refused = change(
+    let rejected = change(
         "RedrivePolicy",
         r#"{"deadLetterTargetArn":"arn:aws:sqs:us-east-1:000000000001:d"}"#,
     );
     assert_eq!(
-        refused.unwrap_err().message,
+        rejected.unwrap_err().message,
         "Invalid parameter: RedrivePolicy: must use a FIFO queue as DLQ for a FIFO Subscription to a FIFO Topic."
     );
     let existing = subscription(&[("RawMessageDelivery", "true")]);

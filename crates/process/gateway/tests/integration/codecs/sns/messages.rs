@@ -159,9 +159,9 @@ fn group_and_deduplication_ids_are_validated_by_topic_type() {
     for name in ["MessageGroupId", "MessageDeduplicationId"] {
         assert_eq!(publish(&[(name, &"!".repeat(128))]), "ok");
         for bad in ["", "a b", "é", &*"a".repeat(129)] {
-            let refused = publish(&[(name, bad)]);
+            let rejected = publish(&[(name, bad)]);
             let prefix = format!("InvalidParameter: Invalid parameter: {name} Reason: ");
-            assert!(refused.starts_with(&prefix), "{refused}");
+            assert!(rejected.starts_with(&prefix), "{rejected}");
         }
     }
 }
@@ -271,8 +271,8 @@ fn message_attributes_are_decoded_completely() {
         &[("MessageAttributes.entry.1.Value.BinaryValue", "?")],
     ]
     .concat();
-    let refused = post(form("Publish", &bad));
-    assert!(!matches!(refused.call, Ok(Call::Sns(_))));
+    let rejected = post(form("Publish", &bad));
+    assert!(!matches!(rejected.call, Ok(Call::Sns(_))));
     assert_eq!(
         said("Publish", &bad),
         "MalformedInput: Invalid base64 encoded data"

@@ -156,8 +156,11 @@ fn unknown_action_gets_an_sns_error() {
         (unknown.service, unknown.action),
         (&levada_sns::codec::API, "")
     );
-    let refused = unknown.call.unwrap_err();
-    assert_eq!((refused.query_code, refused.status), ("InvalidAction", 400));
+    let rejected = unknown.call.unwrap_err();
+    assert_eq!(
+        (rejected.query_code, rejected.status),
+        ("InvalidAction", 400)
+    );
     let missing = signed("sns", "Version=2010-03-31");
     assert_eq!(missing.service, &levada_sns::codec::API);
     assert_eq!(missing.call.unwrap_err().query_code, "MissingAction");

@@ -35,13 +35,13 @@ fn every_member_that_the_model_requires_is_required() {
                 missed += 1;
                 continue;
             }
-            let refused = post(without(&case.body, member)).call.unwrap_err();
+            let rejected = post(without(&case.body, member)).call.unwrap_err();
             let mut letters = member.chars();
             let first = letters.next().unwrap().to_ascii_lowercase();
             let path = format!("{first}{}", letters.as_str());
             let expected = violation("null", &path, "Member must not be null");
-            assert_eq!(refused.to_string(), expected, "{}", case.action);
-            assert_eq!(refused.status, 400);
+            assert_eq!(rejected.to_string(), expected, "{}", case.action);
+            assert_eq!(rejected.status, 400);
             missed += 1;
         }
         // No other member is required.
@@ -484,8 +484,8 @@ fn phone_number_requests_are_validated() {
             "DefaultSenderID" => "DefaultSendID is not a valid attribute".to_owned(),
             _ => format!("{name} is invalid"),
         };
-        let refused = format!("InvalidParameter: {reason}");
-        assert_eq!(set(name, bad), refused, "{bad}");
+        let rejected = format!("InvalidParameter: {reason}");
+        assert_eq!(set(name, bad), rejected, "{bad}");
     }
     assert_eq!(
         set("Nothing", "x"),

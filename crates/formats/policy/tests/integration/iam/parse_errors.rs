@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::iam::support::policy_of;
 
-fn refused(text: &str) -> String {
+fn rejection_message(text: &str) -> String {
     match Policy::parse(text) {
         Ok(_) => format!("{text} is taken"),
         Err(error) => error.to_string(),
@@ -33,12 +33,12 @@ fn invalid_documents_are_rejected() {
     ];
     for (text, reason) in cases {
         assert_eq!(
-            refused(text),
+            rejection_message(text),
             format!("malformed policy document: {reason}")
         );
     }
-    assert!(refused("{").contains("Unexpected end-of-input"));
-    assert!(refused(&"[".repeat(10_000)).contains("nested too deeply"));
+    assert!(rejection_message("{").contains("Unexpected end-of-input"));
+    assert!(rejection_message(&"[".repeat(10_000)).contains("nested too deeply"));
     let long = format!("{{\"Id\": \"{}\"}}", "x".repeat(30 * 1_024));
     assert_eq!(Policy::parse(&long), Err(PolicyError::TooLarge(30 * 1_024)));
 }
@@ -152,7 +152,7 @@ fn invalid_statements_are_rejected() {
         ),
     ];
     for (statement, reason) in cases {
-        let told = refused(&policy_of(&statement));
+        let told = rejection_message(&policy_of(&statement));
         assert!(
             told.starts_with("statement 1 of the policy: ") && told.contains(reason),
             "{statement}: {told}"
@@ -160,7 +160,7 @@ fn invalid_statements_are_rejected() {
     }
     let second = r#"{"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "*"}, {"Effect": "Allow", "Principal": "*"}]}"#;
     assert_eq!(
-        refused(second),
+        rejection_message(second),
         "statement 2 of the policy: neither Action nor NotAction is specified"
     );
 }

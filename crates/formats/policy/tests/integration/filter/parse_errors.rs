@@ -9,7 +9,7 @@
 
 use levada_policy::filter::{FilterError, FilterPolicy, FilterScope};
 
-fn refused(policy: &str, scope: FilterScope) -> String {
+fn rejection_message(policy: &str, scope: FilterScope) -> String {
     match FilterPolicy::parse(policy, scope) {
         Ok(_) => format!("{policy} is taken"),
         Err(error) => error.to_string(),
@@ -22,10 +22,13 @@ fn check(cases: &[(&str, &str, u32)]) {
         let wanted = format!(
             "FilterPolicy: {message}\n at [Source: (String)\"{policy}\"; line: 1, column: {column}]"
         );
-        assert_eq!(refused(policy, FilterScope::MessageAttributes), wanted);
+        assert_eq!(
+            rejection_message(policy, FilterScope::MessageAttributes),
+            wanted
+        );
         // Extra whitespace does not change the error, because AWS quotes the re-serialized policy.
         let spaced = policy.replace(':', " : ").replace(',', ",\n  ");
-        assert_eq!(refused(&spaced, FilterScope::MessageBody), wanted);
+        assert_eq!(rejection_message(&spaced, FilterScope::MessageBody), wanted);
     }
 }
 
@@ -301,7 +304,7 @@ fn invalid_pattern_operands_return_errors_without_position() {
         ),
     ];
     for (policy, wanted) in cases {
-        assert_eq!(refused(policy, FilterScope::MessageBody), wanted);
+        assert_eq!(rejection_message(policy, FilterScope::MessageBody), wanted);
     }
 }
 
@@ -309,7 +312,7 @@ fn invalid_pattern_operands_return_errors_without_position() {
 #[test]
 fn invalid_json_error_does_not_quote_the_policy() {
     assert_eq!(
-        refused("{invalidjson}", FilterScope::MessageAttributes),
+        rejection_message("{invalidjson}", FilterScope::MessageAttributes),
         "FilterPolicy: failed to parse JSON. Unexpected character ('i' (code 105)): was expecting double-quote to start \
          field name\n at [Source: REDACTED (`StreamReadFeature.INCLUDE_SOURCE_IN_LOCATION` disabled); line: 1, column: 2]"
     );
@@ -320,7 +323,7 @@ fn invalid_json_error_does_not_quote_the_policy() {
         "{\"a\":[1],}",
         "nonsense",
     ] {
-        let told = refused(policy, FilterScope::MessageBody);
+        let told = rejection_message(policy, FilterScope::MessageBody);
         assert!(
             told.starts_with("FilterPolicy: failed to parse JSON. "),
             "{told}"
@@ -385,7 +388,7 @@ fn policies_over_the_limits_are_rejected() {
         ),
     ];
     for (policy, scope, wanted) in cases {
-        assert_eq!(refused(&policy, scope), wanted);
+        assert_eq!(rejection_message(&policy, scope), wanted);
     }
 }
 

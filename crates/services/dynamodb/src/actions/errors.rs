@@ -1,7 +1,7 @@
 //! Converts catalog errors, routing errors and failed writes to DynamoDB errors.
 
 use levada_broker::{RouteError, Table};
-use levada_engine::proto::{CatalogRefusal, WriteResult, WriteStatus, item_write};
+use levada_engine::proto::{CatalogError, WriteResult, WriteStatus, item_write};
 use levada_host::Failure;
 use levada_types::attribute::decode_item;
 use levada_types::{Item, attribute};
@@ -11,10 +11,10 @@ use tracing::error;
 use crate::codec::{CancellationReason, DynamoDbError, DynamoDbErrorKind, EncodedItem};
 
 /// Converts the error for a table change that the catalog rejected.
-pub(super) fn of_table(refusal: CatalogRefusal, table: &str) -> Failure {
-    match refusal {
-        CatalogRefusal::NoSuchTable => DynamoDbError::table_not_found(table).into(),
-        CatalogRefusal::TableExists => DynamoDbError::new(
+pub(super) fn from_catalog_error(catalog_error: CatalogError, table: &str) -> Failure {
+    match catalog_error {
+        CatalogError::NoSuchTable => DynamoDbError::table_not_found(table).into(),
+        CatalogError::TableExists => DynamoDbError::new(
             DynamoDbErrorKind::ResourceInUse,
             format!("Table already exists: {table}"),
         )
@@ -31,7 +31,7 @@ pub(super) fn of_table(refusal: CatalogRefusal, table: &str) -> Failure {
 }
 
 /// Replaces the failures for which DynamoDB has its own errors.
-pub(super) fn of_route(failure: Failure) -> Failure {
+pub(super) fn map_route_error(failure: Failure) -> Failure {
     match failure {
         Failure::Route(RouteError::NoSuchTable) => DynamoDbError::no_such_table().into(),
         Failure::Route(RouteError::Overloaded) => DynamoDbError::new(
@@ -58,7 +58,7 @@ pub(super) fn unreadable() -> RouteError {
 }
 
 /// Returns the error for a single-item write that was not applied.
-pub(super) fn of_write(
+pub(super) fn check_write_result(
     table: &Table,
     action: Option<&item_write::Action>,
     result: &WriteResult,
@@ -80,7 +80,7 @@ pub(super) fn of_write(
 }
 
 /// The cancellation reason for one write of a canceled transaction.
-pub(super) fn reason_of(
+pub(super) fn cancellation_reason(
     table: &Table,
     action: Option<&item_write::Action>,
     result: &WriteResult,

@@ -1,7 +1,7 @@
 //! Converts catalog and routing errors to Kinesis errors.
 
 use levada_broker::{RouteError, Stream};
-use levada_engine::proto::CatalogRefusal;
+use levada_engine::proto::CatalogError;
 use levada_host::Failure;
 use levada_types::AccountId;
 use levada_wire::AwsError;
@@ -10,11 +10,15 @@ use tracing::error;
 use crate::codec::{KinesisError, KinesisErrorKind, ShardId};
 
 /// Converts the error for a stream change that the catalog rejected.
-pub(super) fn of_stream(refusal: CatalogRefusal, stream: &str, account: AccountId) -> Failure {
-    match refusal {
-        CatalogRefusal::NoSuchStream => KinesisError::stream_not_found(stream, account).into(),
-        CatalogRefusal::StreamExists => KinesisError::stream_exists(stream, account).into(),
-        CatalogRefusal::StreamQueueExists => KinesisError::new(
+pub(super) fn from_catalog_error(
+    catalog_error: CatalogError,
+    stream: &str,
+    account: AccountId,
+) -> Failure {
+    match catalog_error {
+        CatalogError::NoSuchStream => KinesisError::stream_not_found(stream, account).into(),
+        CatalogError::StreamExists => KinesisError::stream_exists(stream, account).into(),
+        CatalogError::StreamQueueExists => KinesisError::new(
             KinesisErrorKind::ResourceInUse,
             format!("A queue with this name already exists under account {account}."),
         )
@@ -31,7 +35,7 @@ pub(super) fn of_stream(refusal: CatalogRefusal, stream: &str, account: AccountI
 }
 
 /// Converts the routing error of a put or a read.
-pub(super) fn of_route(error: RouteError, stream: &Stream) -> Failure {
+pub(super) fn from_route_error(error: RouteError, stream: &Stream) -> Failure {
     let (name, account) = (&stream.row.name, stream.account);
     match error {
         RouteError::NoSuchStream => KinesisError::stream_not_found(name, account).into(),
@@ -59,7 +63,7 @@ pub(super) fn no_such_shard(shard: u64, stream: &Stream) -> KinesisError {
 }
 
 /// The error for an iterator of a stream that was deleted and recreated with the same name.
-pub(super) fn of_another_stream(shard: ShardId, stream: &Stream) -> KinesisError {
+pub(super) fn stream_was_recreated(shard: ShardId, stream: &Stream) -> KinesisError {
     let (name, account) = (&stream.row.name, stream.account);
     KinesisError::invalid_argument(format!(
         "StartingSequenceNumber used in GetRecords on shard {shard} in stream {name} under account {account} is invalid \

@@ -53,10 +53,10 @@ pub(crate) fn run(tell: &str) -> Result<(), String> {
         };
         // The datagram can be lost if the benchmark is slow, which then undercounts.
         let _ = socket.send(&[records.to_le_bytes(), took.to_le_bytes()].concat());
-        let answer = format!(
+        let response = format!(
             "POST {API}/{id}/response HTTP/1.1\r\nHost: {api}\r\nContent-Length: 4\r\n\r\nnull"
         );
-        exchange(&mut stream, answer.as_bytes(), &mut buffer).map_err(said)?;
+        exchange(&mut stream, response.as_bytes(), &mut buffer).map_err(said)?;
     }
 }
 

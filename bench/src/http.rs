@@ -327,13 +327,13 @@ pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8
 }
 
 /// Whether a batch response contains a failed entry. Only failed entries have a `SenderFault` or an error code.
-pub(crate) fn has_failed_entry(api: Api, answer: &[u8]) -> bool {
+pub(crate) fn has_failed_entry(api: Api, response: &[u8]) -> bool {
     let sign: &[u8] = match api {
         Api::Sqs => b"\"SenderFault\"",
         Api::Sns => b"<SenderFault>",
         Api::Kinesis | Api::Events => b"\"ErrorCode\":\"",
     };
-    memchr::memmem::find(answer, sign).is_some()
+    memchr::memmem::find(response, sign).is_some()
 }
 
 /// Makes one call on a new connection, for setup that is not measured.
@@ -344,13 +344,13 @@ pub(crate) async fn once(
     body: &serde_json::Value,
 ) -> Result<serde_json::Value, CallError> {
     let mut connection = Connection::open(host).await?;
-    let answer = connection
+    let response = connection
         .call(&request(host, api, action, &body.to_string()))
         .await?;
-    if answer.is_empty() {
+    if response.is_empty() {
         return Ok(serde_json::Value::Null);
     }
-    serde_json::from_slice(answer).map_err(|_| CallError::Malformed("the body is not JSON"))
+    serde_json::from_slice(response).map_err(|_| CallError::Malformed("the body is not JSON"))
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ pub(crate) const STREAM_SHARDS: u32 = 3;
 /// Handles an action, and returns a status and a JSON body.
 pub(crate) trait Handler: Clone + Send + 'static {
     /// `action` has no service prefix.
-    fn answer(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>);
+    fn handle(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>);
 }
 
 /// The reference server's handler.
@@ -35,15 +35,15 @@ pub(crate) trait Handler: Clone + Send + 'static {
 pub(crate) struct Bare;
 
 impl Handler for Bare {
-    fn answer(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>) {
-        let answer = match action {
+    fn handle(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>) {
+        let response = match action {
             "SendMessage" => serde_json::from_slice(body).map(|input| encode(&send(&input))),
             "SendMessageBatch" => serde_json::from_slice(body).map(|input| encode(&batch(&input))),
             "PutRecord" => serde_json::from_slice(body).map(|input| encode(&put_record(&input))),
             "PutRecords" => serde_json::from_slice(body).map(|input| encode(&put_records(&input))),
             _ => return error_response("InvalidAction"),
         };
-        answer.map_or_else(
+        response.map_or_else(
             |_| error_response("SerializationException"),
             |body| (StatusCode::OK, body),
         )
@@ -84,7 +84,7 @@ async fn respond(
             })
             .unwrap_or("");
         match body.collect().await {
-            Ok(body) => handler.answer(action, &body.to_bytes()),
+            Ok(body) => handler.handle(action, &body.to_bytes()),
             Err(_) => error_response("IncompleteBody"),
         }
     };
@@ -265,8 +265,8 @@ fn put(data: &[u8], partition_key: &str) -> Put {
     }
 }
 
-fn encode(answer: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(answer).unwrap_or_default()
+fn encode(response: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(response).unwrap_or_default()
 }
 
 fn error_response(code: &str) -> (StatusCode, Vec<u8>) {
@@ -283,47 +283,47 @@ mod tests {
     use super::*;
 
     fn ask(action: &str, body: &Value) -> (u16, Value) {
-        let (status, answer) = Bare.answer(action, body.to_string().as_bytes());
-        (status.as_u16(), serde_json::from_slice(&answer).unwrap())
+        let (status, response) = Bare.handle(action, body.to_string().as_bytes());
+        (status.as_u16(), serde_json::from_slice(&response).unwrap())
     }
 
     #[test]
     fn send_message_returns_the_md5_of_the_body() {
-        let (status, answer) = ask(
+        let (status, response) = ask(
             "SendMessage",
             &json!({"QueueUrl": "u", "MessageBody": "hello"}),
         );
         assert_eq!(status, 200);
         assert_eq!(
-            answer["MD5OfMessageBody"],
+            response["MD5OfMessageBody"],
             "5d41402abc4b2a76b9719d911017c592"
         );
-        assert_eq!(answer["MessageId"].as_str().unwrap().len(), 36);
-        assert!(answer.get("Id").is_none());
+        assert_eq!(response["MessageId"].as_str().unwrap().len(), 36);
+        assert!(response.get("Id").is_none());
     }
 
     #[test]
     fn batch_response_has_one_result_per_entry() {
         let entries =
             json!([{"Id": "a", "MessageBody": "x"}, {"Id": "b", "MessageBody": "\u{e9}\n"}]);
-        let (status, answer) = ask(
+        let (status, response) = ask(
             "SendMessageBatch",
             &json!({"QueueUrl": "u", "Entries": entries}),
         );
         assert_eq!(status, 200);
-        assert_eq!(answer["Successful"][1]["Id"], "b");
-        assert_eq!(answer["Failed"], json!([]));
+        assert_eq!(response["Successful"][1]["Id"], "b");
+        assert_eq!(response["Failed"], json!([]));
     }
 
     #[test]
     fn put_records_returns_a_shard_and_a_sequence_number() {
         let record = json!({"Data": "aGVsbG8=", "PartitionKey": "k"});
-        let (status, answer) = ask(
+        let (status, response) = ask(
             "PutRecords",
             &json!({"StreamName": "s", "Records": [record, record]}),
         );
-        assert_eq!((status, &answer["FailedRecordCount"]), (200, &json!(0)));
-        let (first, second) = (&answer["Records"][0], &answer["Records"][1]);
+        assert_eq!((status, &response["FailedRecordCount"]), (200, &json!(0)));
+        let (first, second) = (&response["Records"][0], &response["Records"][1]);
         // MD5("k") is 8ce4..., which is in the second third of the hash key range.
         assert_eq!(first["ShardId"], "shardId-000000000001");
         assert_eq!(first["SequenceNumber"].as_str().unwrap().len(), 56);

@@ -213,15 +213,15 @@ impl Changes {
                 let machine = machines[(first + turn) % machines.len()];
                 let what = what.clone();
                 let tried = unsure;
-                let answer = shared
+                let response = shared
                     .access
                     .operate(machine, move |operator| what(operator, tried))
                     .await;
                 event!(
                     shared.trace,
-                    "the operation's answer of machine {machine}: {answer:?}"
+                    "the operation's answer of machine {machine}: {response:?}"
                 );
-                match answer {
+                match response {
                     Some(Ok(())) => {
                         *done.lock().unwrap_or_else(PoisonError::into_inner) = Some(true);
                         return;
@@ -256,8 +256,8 @@ fn is_stranger(world: &World, machine: MachineId) -> bool {
 
 /// Treats an "already in progress" error as success on a retry, because an earlier attempt without a response may have
 /// been applied.
-fn done_before(answer: Result<(), OperationError>, tries: u32) -> Result<(), OperationError> {
-    match answer {
+fn done_before(response: Result<(), OperationError>, tries: u32) -> Result<(), OperationError> {
+    match response {
         Err(OperationError::Rejected(why)) if tries > 0 && why.contains("expected at") => Ok(()),
         Err(OperationError::Rejected(why)) if tries > 0 && why.contains("still being removed") => {
             Ok(())

@@ -66,12 +66,12 @@ pub(crate) enum Event {
         at_ms: u64,
     },
     /// A consumer starts to release a message by changing its visibility. The claim may end at any time from now on.
-    PutBack {
+    ReleaseStarted {
         /// The message to release.
         copy: Copy,
     },
     /// A visibility change was acknowledged. It has taken effect, and cannot affect later claims.
-    PutBackAnswered {
+    ReleaseAcknowledged {
         /// The released message.
         copy: Copy,
     },

@@ -18,16 +18,16 @@ pub(crate) enum LeaseEvent {
         asked: Call,
     },
     /// A call returned a response.
-    Answered {
+    Completed {
         /// The call number.
         call: u64,
         /// The request.
         asked: Call,
         /// The response.
-        answer: Answer,
+        response: Response,
     },
     /// A call got no response. Its request may be applied at any later time, or never.
-    Unanswered {
+    NoResponse {
         /// The call number.
         call: u64,
     },
@@ -100,7 +100,7 @@ pub(crate) enum Write {
 
 /// The response to a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     /// The write succeeded. Contains the previous item.
     DoneOn(Option<Lease>),
     /// The write succeeded. Contains the resulting item.
@@ -179,22 +179,22 @@ impl Write {
 impl Call {
     /// The lease states that a response reveals, each valid at some time during the call. `None` is a missing lease. A
     /// successful write reveals the resulting state, and the previous one if the response contains it.
-    pub(crate) fn shown(&self, answer: &Answer) -> Vec<(u64, Option<Lease>)> {
-        match (self, answer) {
-            (Self::Write(number, write), Answer::DoneOn(before)) => vec![
+    pub(crate) fn shown(&self, response: &Response) -> Vec<(u64, Option<Lease>)> {
+        match (self, response) {
+            (Self::Write(number, write), Response::DoneOn(before)) => vec![
                 (*number, *before),
                 (*number, Some(write.done_on(*number, before.as_ref()))),
             ],
-            (Self::Write(number, _), Answer::DoneTo(after)) => vec![(*number, Some(*after))],
-            (Self::Write(number, _), Answer::ConditionFailed(lease)) => vec![(*number, *lease)],
-            (Self::Read(number), Answer::Found(found)) => {
+            (Self::Write(number, _), Response::DoneTo(after)) => vec![(*number, Some(*after))],
+            (Self::Write(number, _), Response::ConditionFailed(lease)) => vec![(*number, *lease)],
+            (Self::Read(number), Response::Found(found)) => {
                 vec![(*number, found.first().copied())]
             }
-            (Self::Scan, Answer::Found(found)) => {
+            (Self::Scan, Response::Found(found)) => {
                 let of = |number| found.iter().find(|lease| lease.number == number).copied();
                 (0..LEASES).map(|number| (number, of(number))).collect()
             }
-            (_, Answer::Found(found)) => {
+            (_, Response::Found(found)) => {
                 let found = found.iter();
                 found.map(|lease| (lease.number, Some(*lease))).collect()
             }

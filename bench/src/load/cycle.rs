@@ -81,9 +81,9 @@ impl<'a> Cycle<'a> {
         let began = Instant::now();
         connection.call(self.send.bytes()).await?;
         let sent = Instant::now();
-        let answer = connection.call(self.receive.bytes()).await?;
+        let response = connection.call(self.receive.bytes()).await?;
         let received = Instant::now();
-        let messages = messages(answer);
+        let messages = messages(response);
         if messages.is_empty() {
             // The message did not arrive within a second. This cycle is not counted, and the next one sends another.
             return Ok(());

@@ -31,7 +31,7 @@ pub(crate) struct Drained {
     /// Records of all shards.
     pub(crate) records: u64,
     /// Bytes of all response bodies.
-    pub(crate) answer_bytes: u64,
+    pub(crate) response_bytes: u64,
     /// The time from the first request to the last response.
     pub(crate) time: Duration,
 }
@@ -55,11 +55,11 @@ pub(crate) async fn run(
             let mut next = first.into_bytes();
             loop {
                 let request = request(&endpoint, &next, encoding)?;
-                let answer = connection.call(&request).await?;
-                let found = memchr::memmem::find_iter(answer, "SequenceNumber").count();
+                let response = connection.call(&request).await?;
+                let found = memchr::memmem::find_iter(response, "SequenceNumber").count();
                 records.fetch_add(found as u64, Ordering::Relaxed);
-                bytes.fetch_add(answer.len() as u64, Ordering::Relaxed);
-                let end = &answer[answer.len().saturating_sub(END_BYTES)..];
+                bytes.fetch_add(response.len() as u64, Ordering::Relaxed);
+                let end = &response[response.len().saturating_sub(END_BYTES)..];
                 if is_at_end(end, encoding)? {
                     return Ok(());
                 }
@@ -72,7 +72,7 @@ pub(crate) async fn run(
     }
     Ok(Drained {
         records: records.load(Ordering::Relaxed),
-        answer_bytes: bytes.load(Ordering::Relaxed),
+        response_bytes: bytes.load(Ordering::Relaxed),
         time: began.elapsed(),
     })
 }

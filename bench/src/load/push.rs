@@ -80,9 +80,9 @@ impl Subscription {
         let request = request
             .body(Full::from(body.to_string()))
             .map_err(|_| CallError::Malformed("the request"))?;
-        let answer = sender.send_request(request).await.map_err(broken)?;
-        let status = answer.status().as_u16();
-        let body = answer.into_body();
+        let response = sender.send_request(request).await.map_err(broken)?;
+        let status = response.status().as_u16();
+        let body = response.into_body();
         if status != 200 {
             let body = body.collect().await.map_err(broken)?.to_bytes();
             let body = String::from_utf8_lossy(&body).into_owned();

@@ -99,11 +99,11 @@ impl<'a> Sender<'a> {
         }
         stamp(&mut self.template, plan);
         let began = Instant::now();
-        let Some(answer) = self.line.call(self.template.bytes(), recorder).await else {
+        let Some(response) = self.line.call(self.template.bytes(), recorder).await else {
             return true;
         };
         let done = Instant::now();
-        if plan.batch > 1 && has_failed_entry(plan.api, answer) {
+        if plan.batch > 1 && has_failed_entry(plan.api, response) {
             recorder.error(&CallError::FailedEntry);
         } else {
             recorder.latency(done, done - began);

@@ -112,11 +112,11 @@ async fn receiver(
     let receive = Template::receive(endpoint, &plan.queue, RECEIVE_MAX, WAIT_S);
     let url = queue_url(endpoint, &plan.queue);
     while recorder.running() && recorder.messages() < messages_max {
-        let Some(answer) = line.call(receive.bytes(), recorder).await else {
+        let Some(response) = line.call(receive.bytes(), recorder).await else {
             continue;
         };
         let (received_ns, received) = (now_ns(), Instant::now());
-        let messages = messages(answer);
+        let messages = messages(response);
         if messages.is_empty() {
             continue;
         }
@@ -128,7 +128,7 @@ async fn receiver(
         let request = delete_batch(endpoint, &url, &messages);
         window.add_permits(count);
         match line.call(&request, recorder).await {
-            Some(answer) if has_failed_entry(Api::Sqs, answer) => {
+            Some(response) if has_failed_entry(Api::Sqs, response) => {
                 recorder.error(&CallError::FailedEntry)
             }
             Some(_) => recorder.count(Instant::now(), count),
@@ -164,15 +164,15 @@ impl Message<'_> {
 }
 
 /// The messages of a ReceiveMessage response. Empty if it has none or cannot be parsed.
-pub(super) fn messages(answer: &[u8]) -> Vec<Message<'_>> {
+pub(super) fn messages(response: &[u8]) -> Vec<Message<'_>> {
     #[derive(Deserialize)]
-    struct Answer<'a> {
+    struct Response<'a> {
         #[serde(borrow, rename = "Messages", default)]
         messages: Option<Vec<Message<'a>>>,
     }
-    let answer: Option<Answer<'_>> = serde_json::from_slice(answer).ok();
-    answer
-        .and_then(|answer| answer.messages)
+    let response: Option<Response<'_>> = serde_json::from_slice(response).ok();
+    response
+        .and_then(|response| response.messages)
         .unwrap_or_default()
 }
 

@@ -59,14 +59,14 @@ async fn reader(endpoint: &str, mut iterator: String, recorder: &Recorder) {
     let mut line = Line::to(endpoint);
     while recorder.running() {
         let request = get_records(endpoint, &iterator);
-        let Some(answer) = line.call(&request, recorder).await else {
+        let Some(response) = line.call(&request, recorder).await else {
             continue;
         };
         let received = Received::now();
-        match serde_json::from_slice::<Answer<'_>>(answer) {
-            Ok(answer) => {
-                received.record(&answer.records, recorder);
-                iterator = answer.next_shard_iterator.into_owned();
+        match serde_json::from_slice::<Response<'_>>(response) {
+            Ok(response) => {
+                received.record(&response.records, recorder);
+                iterator = response.next_shard_iterator.into_owned();
             }
             Err(_) => recorder.error(&CallError::Malformed("GetRecords")),
         }
@@ -104,7 +104,7 @@ impl Received {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Answer<'a> {
+struct Response<'a> {
     #[serde(borrow)]
     records: Vec<Record<'a>>,
     #[serde(borrow)]
@@ -127,8 +127,8 @@ pub(super) async fn iterator(
     kind: &str,
 ) -> Result<String, CallError> {
     let body = json!({"StreamName": stream, "ShardId": shard, "ShardIteratorType": kind});
-    let answer = http::once(endpoint, Api::Kinesis, "GetShardIterator", &body).await?;
-    let iterator = answer["ShardIterator"].as_str();
+    let response = http::once(endpoint, Api::Kinesis, "GetShardIterator", &body).await?;
+    let iterator = response["ShardIterator"].as_str();
     iterator
         .map(str::to_owned)
         .ok_or(CallError::Malformed("GetShardIterator"))

@@ -25,7 +25,7 @@ struct Queue {
 }
 
 impl Handler for Memory {
-    fn answer(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>) {
+    fn handle(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>) {
         let input: Value = serde_json::from_slice(body).unwrap();
         assert_eq!(
             input["QueueUrl"].as_str().unwrap().rsplit('/').next(),
@@ -34,7 +34,7 @@ impl Handler for Memory {
         );
         let mut queue = self.0.lock().unwrap();
         *queue.calls.entry(action.to_owned()).or_default() += 1;
-        let answer = match action {
+        let response = match action {
             "SendMessage" => {
                 queue.send(&input);
                 json!({"MessageId": "m", "MD5OfMessageBody": "d"})
@@ -61,7 +61,7 @@ impl Handler for Memory {
             }
             other => panic!("no load calls {other}"),
         };
-        (StatusCode::OK, answer.to_string().into_bytes())
+        (StatusCode::OK, response.to_string().into_bytes())
     }
 }
 
@@ -101,10 +101,10 @@ struct Shard(Arc<Mutex<Vec<Value>>>);
 const GIVEN_MAX: usize = 70;
 
 impl Handler for Shard {
-    fn answer(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>) {
+    fn handle(&self, action: &str, body: &[u8]) -> (StatusCode, Vec<u8>) {
         let mut input: Value = serde_json::from_slice(body).unwrap();
         let mut records = self.0.lock().unwrap();
-        let answer = match action {
+        let response = match action {
             "PutRecord" => {
                 assert_eq!(input["StreamName"], "q", "the stream of the plan");
                 records.push(json!({"SequenceNumber": "4", "Data": input["Data"]}));
@@ -128,15 +128,15 @@ impl Handler for Shard {
                 // Serialized by hand in the broker's member order, because the generator parses only what follows the
                 // records.
                 let (given, behind) = (json!(records[from..next]), next < records.len());
-                let answer = format!(
+                let response = format!(
                     "{{\"Records\":{given},\"NextShardIterator\":\"{next}\",\"MillisBehindLatest\":{}}}",
                     u32::from(behind)
                 );
-                return (StatusCode::OK, answer.into_bytes());
+                return (StatusCode::OK, response.into_bytes());
             }
             other => panic!("no load calls {other}"),
         };
-        (StatusCode::OK, answer.to_string().into_bytes())
+        (StatusCode::OK, response.to_string().into_bytes())
     }
 }
 
@@ -269,7 +269,7 @@ async fn records_are_put_and_read_to_the_end() {
     let drained = drain::run(&plan, &shards, drain::Encoding::Json);
     let drained = drained.await.unwrap();
     assert_eq!(drained.records, 200);
-    assert!(drained.answer_bytes > 200 * 1024);
+    assert!(drained.response_bytes > 200 * 1024);
 }
 
 #[tokio::test]

@@ -168,10 +168,10 @@ pub(super) async fn waiting(node: &Server, queue: &str) -> Result<u64, String> {
     const WAITING: &str = "ApproximateNumberOfMessages";
     let url = queue_url(&node.http, queue);
     let body = json!({"QueueUrl": url, "AttributeNames": [WAITING]});
-    let answer = http::once(&node.http, Api::Sqs, "GetQueueAttributes", &body).await;
-    let answer = answer.map_err(|error| format!("GetQueueAttributes: {error}"))?;
-    let number = answer["Attributes"][WAITING]
+    let response = http::once(&node.http, Api::Sqs, "GetQueueAttributes", &body).await;
+    let response = response.map_err(|error| format!("GetQueueAttributes: {error}"))?;
+    let number = response["Attributes"][WAITING]
         .as_str()
         .and_then(|number| number.parse().ok());
-    number.ok_or_else(|| format!("GetQueueAttributes returned {answer}"))
+    number.ok_or_else(|| format!("GetQueueAttributes returned {response}"))
 }

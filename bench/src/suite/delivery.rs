@@ -78,7 +78,7 @@ impl Store {
     }
 
     async fn serve(&self, stream: TcpStream) -> std::io::Result<()> {
-        const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nETag: \"a\"\r\nContent-Length: 0\r\n\r\n";
+        const OK_RESPONSE: &[u8] = b"HTTP/1.1 200 OK\r\nETag: \"a\"\r\nContent-Length: 0\r\n\r\n";
         const ERROR_RESPONSE: &[u8] = b"HTTP/1.1 503 Away\r\nContent-Length: 0\r\n\r\n";
         let mut stream = BufReader::with_capacity(1 << 20, stream);
         // One buffer for all objects, so that the store is not the bottleneck.
@@ -110,7 +110,7 @@ impl Store {
                 taken.map_err(std::io::Error::other)?;
             }
             self.bytes.fetch_add(length, Ordering::Relaxed);
-            stream.write_all(ANSWER).await?;
+            stream.write_all(OK_RESPONSE).await?;
         }
     }
 }

@@ -105,12 +105,12 @@ pub(super) async fn call(node: &Server, path: &str, body: &Value) -> Result<Valu
     let mut connection = Connection::open(host)
         .await
         .map_err(|error| error.to_string())?;
-    let answer = match connection.call(request.as_bytes()).await {
-        Ok(answer) => answer.to_vec(),
+    let response = match connection.call(request.as_bytes()).await {
+        Ok(response) => response.to_vec(),
         Err(http::CallError::ErrorStatus { status, body }) if status < 300 => body.into_bytes(),
         Err(error) => return Err(format!("{path}: {error}")),
     };
-    serde_json::from_slice(&answer).map_err(|error| error.to_string())
+    serde_json::from_slice(&response).map_err(|error| error.to_string())
 }
 
 /// Creates an event source mapping from a queue, retrying until the function exists.

@@ -127,10 +127,10 @@ async fn read_a_day(node: &Server, end: u64) -> Result<(u64, u64), String> {
             }}}],
         });
         let begun = Instant::now();
-        let answer = call(&mut connection, &node.http, "GetMetricData", &body).await?;
+        let response = call(&mut connection, &node.http, "GetMetricData", &body).await?;
         let took = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
         taken.saturating_record(took);
-        let values = answer["MetricDataResults"][0]["Values"].as_array();
+        let values = response["MetricDataResults"][0]["Values"].as_array();
         let found = values.map_or(0, Vec::len) as u64;
         if found != DAY {
             return Err(format!("a day of queue-{queue} has {found} values"));
@@ -151,9 +151,9 @@ async fn call(
          X-Amz-Target: GraniteServiceVersion20100801.{action}\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
-    let answer = connection.call(request.as_bytes()).await;
-    let answer = answer.map_err(|error| format!("{action}: {error}"))?;
-    Ok(serde_json::from_slice(answer).unwrap_or(Value::Null))
+    let response = connection.call(request.as_bytes()).await;
+    let response = response.map_err(|error| format!("{action}: {error}"))?;
+    Ok(serde_json::from_slice(response).unwrap_or(Value::Null))
 }
 
 /// Minutes since 1970.

@@ -82,12 +82,12 @@ async fn put(connection: &mut Connection, host: &str, first: usize) -> Result<us
     let records: Vec<_> = (first..first + BATCH).map(record).collect();
     let body = json!({ "DeliveryStreamName": "outage", "Records": records });
     let request = request(host, &format!("{FIREHOSE}.PutRecordBatch"), &body);
-    let answer = connection.call(&request).await;
-    let answer = String::from_utf8_lossy(answer.map_err(|error| error.to_string())?);
-    if answer.contains("\"FailedPutCount\":0") {
+    let response = connection.call(&request).await;
+    let response = String::from_utf8_lossy(response.map_err(|error| error.to_string())?);
+    if response.contains("\"FailedPutCount\":0") {
         Ok(first + BATCH)
     } else {
-        Err(format!("a record was rejected: {answer:.200}"))
+        Err(format!("a record was rejected: {response:.200}"))
     }
 }
 

@@ -302,8 +302,8 @@ async fn signed_call(
 ) -> Result<String, String> {
     let call = async {
         let mut connection = Connection::open(&server.http).await?;
-        let answer = connection.call(&http::signed(request, service, key)).await;
-        answer.map(|answer| String::from_utf8_lossy(answer).into_owned())
+        let response = connection.call(&http::signed(request, service, key)).await;
+        response.map(|response| String::from_utf8_lossy(response).into_owned())
     };
     call.await.map_err(|error| format!("{service}: {error}"))
 }

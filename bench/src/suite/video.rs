@@ -32,7 +32,7 @@ const ARCHIVE_QUICK_BYTES: usize = 1_000_000_000;
 /// The number of fragments that may be sent before the first is acknowledged as persisted.
 const AHEAD: usize = 4;
 const SEEKS: usize = 200;
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The tag that follows each fragment in a GetMedia response.
 const BEHIND: &[u8] = b"AWS_KINESISVIDEO_CONTINUATION_TOKEN";
 
@@ -123,7 +123,7 @@ impl Camera {
         let mut line = String::new();
         while !line.contains("PERSISTED") {
             line.clear();
-            let read = tokio::time::timeout(ANSWER_MAX, self.hears.read_line(&mut line));
+            let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.hears.read_line(&mut line));
             let read = read.await.map_err(|_| "a fragment was not persisted")?;
             if read.map_err(said)? == 0 || line.contains("ERROR") {
                 return Err(format!("a camera was refused: {line}"));
@@ -183,7 +183,7 @@ async fn read_until(connection: &mut TcpStream, wanted: &[u8]) -> Result<(), Str
     let mut buffer = vec![0; 256 << 10];
     let mut filled = 0;
     loop {
-        let read = tokio::time::timeout(ANSWER_MAX, connection.read(&mut buffer[filled..]));
+        let read = tokio::time::timeout(RESPONSE_TIMEOUT, connection.read(&mut buffer[filled..]));
         let read = read
             .await
             .map_err(|_| "no media was received")?

@@ -42,13 +42,13 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Mode { mode, at } => {
             let client = at.node.client().await?;
-            let answer = client
+            let response = client
                 .admin::<Value>("auth/mode", &json!({ "mode": mode }))
                 .await?;
             if at.json {
-                return Ok(print(&format!("{answer}\n"))?);
+                return Ok(print(&format!("{response}\n"))?);
             }
-            Ok(print(&match parse::<Mode>(&answer)?.mode {
+            Ok(print(&match parse::<Mode>(&response)?.mode {
                 Some(mode) => format!("{mode}\n"),
                 None => "no cluster-wide mode is set; each node uses the mode in its own \
                      configuration\n"
@@ -57,13 +57,13 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::RootKey { account, at } => {
             let client = at.node.client().await?;
-            let answer = client
+            let response = client
                 .admin::<Value>("auth/root-key", &json!({ "account": account }))
                 .await?;
             if at.json {
-                return Ok(print(&format!("{answer}\n"))?);
+                return Ok(print(&format!("{response}\n"))?);
             }
-            let key: RootKey = parse(&answer)?;
+            let key: RootKey = parse(&response)?;
             Ok(print(&format!(
                 "export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={}\n",
                 key.access_key_id, key.secret_access_key

@@ -160,8 +160,8 @@ async fn receive(client: Client, url: String) -> Result<Figures, Error> {
     let mut empty = 0;
     while empty < EMPTY_RECEIVES_MAX {
         let begun = Instant::now();
-        let answer = call(&client, "ReceiveMessage", &request).await?;
-        let Some(messages) = answer["Messages"]
+        let response = call(&client, "ReceiveMessage", &request).await?;
+        let Some(messages) = response["Messages"]
             .as_array()
             .filter(|messages| !messages.is_empty())
         else {

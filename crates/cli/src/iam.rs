@@ -76,11 +76,11 @@ async fn trust(issuer: Issuer) -> Result<(), Error> {
     let keys = keys.map_err(|e| Error::Message(format!("{}: {e}", issuer.keys.display())))?;
     let client = issuer.at.node.client().await?;
     let told = json!({ "url": issuer.url, "keys": keys, "audiences": issuer.audience });
-    let answer = client.admin::<Value>("auth/issuer", &told).await?;
+    let response = client.admin::<Value>("auth/issuer", &told).await?;
     if issuer.at.json {
-        return Ok(print(&format!("{answer}\n"))?);
+        return Ok(print(&format!("{response}\n"))?);
     }
-    let auth::Issuer { arn } = parse(&answer)?;
+    let auth::Issuer { arn } = parse(&response)?;
     Ok(print(&format!(
         "{arn}\nnext: add this ARN as Principal.Federated to a role's trust policy\n"
     ))?)
@@ -95,11 +95,11 @@ async fn explain(asked: Explain) -> Result<(), Error> {
     } = asked;
     let client = at.node.client().await?;
     let question = json!({ "who": who, "action": action, "resource": resource });
-    let answer = client.admin::<Value>("iam/explain", &question).await?;
+    let response = client.admin::<Value>("iam/explain", &question).await?;
     if at.json {
-        return Ok(print(&format!("{answer}\n"))?);
+        return Ok(print(&format!("{response}\n"))?);
     }
-    let explanation: Explanation = parse(&answer)?;
+    let explanation: Explanation = parse(&response)?;
     let who = explanation.principal;
     let mut out = match explanation.denial {
         None => format!("{who} is allowed\n"),

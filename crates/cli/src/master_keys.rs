@@ -115,9 +115,9 @@ impl KmsKey {
 
     /// Calls the KMS and returns one field of the response. Blocks.
     fn ask(&self, action: &str, body: &Value, member: &str) -> Result<Vec<u8>, String> {
-        let answer = Handle::current().block_on(self.server.json(JsonService::Kms, action, body));
-        let answer = answer.map_err(|e| e.to_string())?;
-        let bytes = answer[member]
+        let response = Handle::current().block_on(self.server.json(JsonService::Kms, action, body));
+        let response = response.map_err(|e| e.to_string())?;
+        let bytes = response[member]
             .as_str()
             .and_then(|text| BASE64_STANDARD.decode(text).ok());
         bytes.ok_or_else(|| {

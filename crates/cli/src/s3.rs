@@ -487,8 +487,8 @@ mod tests {
             while !asked.ends_with(b"{}") {
                 stream.read_buf(&mut asked).await.unwrap();
             }
-            let answer = b"HTTP/1.1 200 OK\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n";
-            stream.write_all(answer).await.unwrap();
+            let response = b"HTTP/1.1 200 OK\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n";
+            stream.write_all(response).await.unwrap();
             String::from_utf8(asked).unwrap()
         });
         let set = |name: &str| match name {

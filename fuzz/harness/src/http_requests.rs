@@ -15,7 +15,7 @@ use levada_types::calendar::BasicTime;
 use levada_wire::sigv4::{self, Signed, SigningKey};
 use levada_wire::{Api, ApiRequest, AwsError, Route};
 
-use crate::private::{answers_challenge, cloudwatch, firehose, lambda, web_tokens};
+use crate::private::{cloudwatch, firehose, has_supported_challenge, lambda, web_tokens};
 
 /// The tuned codecs, and generated ones for each protocol. All generated codecs share one decoder.
 static APIS: [&Api; 7] = [
@@ -135,7 +135,7 @@ pub fn dynamodb(data: &[u8]) -> bool {
 /// A request with a SigV4 signature or an authentication challenge; or a JWT's header, claims and key set.
 pub fn signatures(data: &[u8]) -> bool {
     if let Some(request) = http_request(data) {
-        return verify(&request).is_some() | answers_challenge(request.headers());
+        return verify(&request).is_some() | has_supported_challenge(request.headers());
     }
     let text = String::from_utf8_lossy(data);
     let [header, claims, keys] = text.splitn(3, '\0').collect::<Vec<_>>()[..] else {

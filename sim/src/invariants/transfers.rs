@@ -16,14 +16,14 @@ pub(super) struct Transfers {
     /// The last claim on each message.
     claims: BTreeMap<u64, Claim>,
     /// Unacknowledged visibility changes, by message. They may end any later claim on it.
-    unanswered: BTreeMap<u64, BTreeSet<Receipt>>,
+    pending_releases: BTreeMap<u64, BTreeSet<Receipt>>,
     /// When each message was deleted while its claim was certain to hold.
     gone: BTreeMap<u64, u64>,
 }
 
 struct Claim {
     copy: Copy,
-    answered_ms: u64,
+    received_ms: u64,
     until_ms: u64,
     /// The holder has started to delete the message.
     deleted: bool,
@@ -49,15 +49,15 @@ impl Invariant for Transfers {
                     self.received(*copy, *begun_ms, *at_ms, *visibility_ms)?;
                 }
             }
-            Event::PutBack { copy } => {
-                let of_message = self.unanswered.entry(copy.number).or_default();
+            Event::ReleaseStarted { copy } => {
+                let of_message = self.pending_releases.entry(copy.number).or_default();
                 of_message.insert(copy.receipt);
                 if let Some(claim) = self.claims.get_mut(&copy.number) {
                     claim.put_back = true;
                 }
             }
-            Event::PutBackAnswered { copy } => {
-                if let Some(of_message) = self.unanswered.get_mut(&copy.number) {
+            Event::ReleaseAcknowledged { copy } => {
+                if let Some(of_message) = self.pending_releases.get_mut(&copy.number) {
                     of_message.remove(&copy.receipt);
                 }
             }
@@ -95,12 +95,12 @@ impl Transfers {
             ));
         }
         let put_back = self
-            .unanswered
+            .pending_releases
             .get(&copy.number)
             .is_some_and(|of_message| !of_message.is_empty());
         let claim = Claim {
             copy,
-            answered_ms: at_ms,
+            received_ms: at_ms,
             until_ms: begun_ms + visibility_ms,
             deleted: false,
             put_back,
@@ -109,10 +109,10 @@ impl Transfers {
             return Ok(());
         };
         let is_over = before.deleted || before.put_back;
-        if !is_over && before.answered_ms < begun_ms && at_ms < before.until_ms {
+        if !is_over && before.received_ms < begun_ms && at_ms < before.until_ms {
             return Err(format!(
                 "{:?} is claimed from {} until {} ms, and at {at_ms} ms {copy:?} was given out",
-                before.copy, before.answered_ms, before.until_ms
+                before.copy, before.received_ms, before.until_ms
             ));
         }
         Ok(())

@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use futures::future::BoxFuture;
 use http::{HeaderMap, Method, StatusCode};
 use http_body_util::BodyExt as _;
-use levada_outbound::{Answer, Call, CallError, ConnectError, Transport};
+use levada_outbound::{Call, CallError, CallResponse, ConnectError, Transport};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
@@ -176,13 +176,13 @@ impl fmt::Debug for Destinations {
 }
 
 impl Transport for Destinations {
-    fn send<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<Answer, CallError>> {
+    fn send<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<CallResponse, CallError>> {
         Box::pin(async move {
             let response = self
                 .exchange(&call.method, &call.endpoint.without_user(), &call.body)
                 .await;
             let (status, body) = response.ok_or_else(|| ConnectError::TimedOut(URL.to_owned()))?;
-            Ok(Answer {
+            Ok(CallResponse {
                 status,
                 headers: HeaderMap::new(),
                 body: body.into(),

@@ -73,13 +73,13 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
     };
     let machine = random.index(shared.access.machines());
     let source = queue.clone();
-    let answer = shared
+    let response = shared
         .access
         .call(machine, move |broker| async move {
             broker.receive(&source, options).await
         })
         .await;
-    let Some(Ok(received)) = answer else {
+    let Some(Ok(received)) = response else {
         return Claims::default();
     };
     let copies: Vec<Copy> = received
@@ -129,13 +129,13 @@ async fn delete(
     let receipts: Vec<_> = copies.iter().map(|copy| copy.receipt).collect();
     let machine = random.index(shared.access.machines());
     let queue = queue.clone();
-    let answer = shared
+    let response = shared
         .access
         .call(machine, move |broker| async move {
             broker.delete(&queue, &receipts).await
         })
         .await;
-    let Some(Ok(results)) = answer else {
+    let Some(Ok(results)) = response else {
         return;
     };
     for (copy, result) in copies.into_iter().zip(results) {
@@ -151,21 +151,21 @@ async fn delete(
 
 async fn put_back(shared: &Shared, queue: &Arc<Queue>, random: &mut Random, copies: &[Copy]) {
     for copy in copies {
-        shared.note(Event::PutBack { copy: *copy });
+        shared.note(Event::ReleaseStarted { copy: *copy });
     }
     let changes: Vec<_> = copies.iter().map(|copy| (copy.receipt, 0)).collect();
     let machine = random.index(shared.access.machines());
     let queue = queue.clone();
-    let answer = shared
+    let response = shared
         .access
         .call(machine, move |broker| async move {
             broker.change_visibility(&queue, &changes).await
         })
         .await;
     // Without a response, the change may still be applied at any later time.
-    if let Some(Ok(_)) = answer {
+    if let Some(Ok(_)) = response {
         for copy in copies {
-            shared.note(Event::PutBackAnswered { copy: *copy });
+            shared.note(Event::ReleaseAcknowledged { copy: *copy });
         }
     }
 }

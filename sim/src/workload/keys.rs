@@ -44,10 +44,10 @@ pub(super) async fn run(shared: Arc<Shared>) {
         let pause = random.within(PAUSE_MS_MIN..=PAUSE_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
         let is_whole = shared.drains();
-        let (key, is_answered) = replace(&shared, last.clone(), &mut random).await;
+        let (key, is_acknowledged) = replace(&shared, last.clone(), &mut random).await;
         let made = KeyEvent::Made { key: key.clone() };
         shared.note(Event::Key(made));
-        if let Some(last) = last.filter(|_| is_answered) {
+        if let Some(last) = last.filter(|_| is_acknowledged) {
             let at_ms = trace::now_ms();
             let ended = KeyEvent::Ended {
                 key: last.clone(),
@@ -106,7 +106,7 @@ async fn try_everywhere(shared: &Shared, key: &str, was_whole: bool) {
     for machine in 0..shared.access.machines() {
         let (at_ms, wanted) = (trace::now_ms(), key.to_owned());
         let is_whole = was_whole && is_member(shared, machine);
-        let answer = shared
+        let response = shared
             .access
             .identify(machine, move |identity| is_let_in(identity, wanted))
             .await;
@@ -114,7 +114,7 @@ async fn try_everywhere(shared: &Shared, key: &str, was_whole: bool) {
             key: key.to_owned(),
             machine,
             at_ms,
-            is_let_in: answer.flatten(),
+            is_let_in: response.flatten(),
             is_whole,
         };
         shared.note(Event::Key(tried));

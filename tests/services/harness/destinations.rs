@@ -5,7 +5,7 @@ use std::{fmt, mem};
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
-use levada_outbound::{Answer, Call, CallError, Transport};
+use levada_outbound::{Call, CallError, CallResponse, Transport};
 use serde_json::Value;
 
 use super::Clock;
@@ -90,7 +90,7 @@ impl fmt::Debug for Destinations {
 }
 
 impl Transport for Destinations {
-    fn send<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<Answer, CallError>> {
+    fn send<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<CallResponse, CallError>> {
         Box::pin(async move {
             let mut request = Request {
                 url: call.endpoint.without_user(),
@@ -111,7 +111,7 @@ impl Transport for Destinations {
                     HeaderValue::from_static("Unhandled"),
                 );
             }
-            Ok(Answer {
+            Ok(CallResponse {
                 status: StatusCode::from_u16(status).unwrap(),
                 headers,
                 body: body.into(),

@@ -154,7 +154,7 @@ fn figure(encoding: &str, drained: &Drained, plain: &Plain, from_disk: u64) -> F
         ),
         measured: format!(
             "{ours:.0} MB/s in responses of {:.0} MB, direct file read {theirs:.0} MB/s ({:.1} %); {:.0} MB came from the disk",
-            mb(drained.answer_bytes),
+            mb(drained.response_bytes),
             100.0 * ours / theirs,
             mb(from_disk)
         ),
@@ -184,7 +184,7 @@ mod tests {
     fn drain_rate_is_compared_with_the_file_read_rate() {
         let drained = Drained {
             records: 1_000_000,
-            answer_bytes: 1_600_000_000,
+            response_bytes: 1_600_000_000,
             time: Duration::from_secs(2),
         };
         let plain = Plain {

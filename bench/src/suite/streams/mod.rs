@@ -77,6 +77,6 @@ async fn active(
 }
 
 async fn call(endpoint: &str, action: &str, body: &Value) -> Result<Value, String> {
-    let answer = http::once(endpoint, Api::Kinesis, action, body).await;
-    answer.map_err(|error| format!("{action}: {error}"))
+    let response = http::once(endpoint, Api::Kinesis, action, body).await;
+    response.map_err(|error| format!("{action}: {error}"))
 }

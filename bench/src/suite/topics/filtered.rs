@@ -95,8 +95,8 @@ async fn publishes(bench: &Bench, host: &str, topic: &str, kind: &str) -> Result
         PUBLISHES
     }) {
         let began = std::time::Instant::now();
-        let answer = connection.call(request.bytes()).await;
-        answer.map_err(super::in_words)?;
+        let response = connection.call(request.bytes()).await;
+        response.map_err(super::in_words)?;
         let us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
         latency.saturating_record(us);
     }

@@ -72,9 +72,9 @@ fn subscribe(endpoint: &str, topic: &str, queue: &str, (name, value): (&str, &st
 /// Makes one call on a new connection, and returns the XML response.
 async fn call(endpoint: &str, action: &str, fields: &[(&str, &str)]) -> Result<String, String> {
     let mut connection = Connection::open(endpoint).await.map_err(in_words)?;
-    let answer = connection.call(&http::form(endpoint, action, fields)).await;
-    let answer = answer.map_err(|error| format!("{action}: {error}"))?;
-    Ok(String::from_utf8_lossy(answer).into_owned())
+    let response = connection.call(&http::form(endpoint, action, fields)).await;
+    let response = response.map_err(|error| format!("{action}: {error}"))?;
+    Ok(String::from_utf8_lossy(response).into_owned())
 }
 
 fn in_words(error: http::CallError) -> String {

@@ -147,15 +147,15 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
         Ok::<_, Error>((status, report, outbox.unwrap_or_default()))
     };
     let began = Instant::now();
-    let answers = loop {
+    let responses = loop {
         match documents().await {
             Ok((status, Ok(report), _)) if began.elapsed() < wait_limit(&status, &report) => {
                 tokio::time::sleep(LOOK_EVERY).await;
             }
-            answers => break answers,
+            responses => break responses,
         }
     };
-    match answers {
+    match responses {
         Ok((status, Ok(report), outbox)) => {
             let mut findings = check_cluster(&status, Some(&report));
             findings.extend(check_outbox(&outbox));

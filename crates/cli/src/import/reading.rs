@@ -134,7 +134,7 @@ async fn queues(server: &Client, notes: &mut Vec<String>) -> Result<Vec<Queue>, 
 pub(super) async fn queue_url(server: &Client, name: &str) -> Result<Option<String>, Error> {
     let asked = parameters(&[("QueueName", name)]);
     match server.query(QueryService::Sqs, "GetQueueUrl", &asked).await {
-        Ok(answer) => Ok(answer.text("QueueUrl")),
+        Ok(response) => Ok(response.text("QueueUrl")),
         Err(error) if error.is_missing() => Ok(None),
         Err(error) => Err(error),
     }
@@ -142,10 +142,10 @@ pub(super) async fn queue_url(server: &Client, name: &str) -> Result<Option<Stri
 
 pub(super) async fn queue(server: &Client, url: &str) -> Result<Queue, Error> {
     let asked = parameters(&[("QueueUrl", url), ("AttributeName.1", "All")]);
-    let answer = server
+    let response = server
         .query(QueryService::Sqs, "GetQueueAttributes", &asked)
         .await?;
-    let mut attributes = answer.pairs("Attribute", "Name", "Value");
+    let mut attributes = response.pairs("Attribute", "Name", "Value");
     let arn = attributes.remove("QueueArn").unwrap_or_default();
     attributes.retain(|name, value| OF_QUEUES.contains(&name.as_str()) && !value.is_empty());
     let asked = parameters(&[("QueueUrl", url)]);
@@ -153,7 +153,7 @@ pub(super) async fn queue(server: &Client, url: &str) -> Result<Queue, Error> {
         .query(QueryService::Sqs, "ListQueueTags", &asked)
         .await
     {
-        Ok(answer) => answer.pairs("Tag", "Key", "Value"),
+        Ok(response) => response.pairs("Tag", "Key", "Value"),
         Err(error) if error.is_unsupported() || error.is_denied() => Texts::new(),
         Err(error) => return Err(error),
     };
@@ -184,10 +184,10 @@ pub(super) async fn topic_arns(server: &Client) -> Result<Vec<String>, Error> {
 
 pub(super) async fn topic(server: &Client, arn: &str) -> Result<Topic, Error> {
     let asked = [("TopicArn", arn)];
-    let answer = server
+    let response = server
         .query(QueryService::Sns, "GetTopicAttributes", &parameters(&asked))
         .await?;
-    let mut attributes = answer.pairs("entry", "key", "value");
+    let mut attributes = response.pairs("entry", "key", "value");
     attributes.retain(|name, value| {
         let is_set = OF_TOPICS.contains(&name.as_str()) || name.contains("Feedback");
         is_set && !value.is_empty() && !value.contains(DEFAULT_POLICY)
@@ -197,7 +197,7 @@ pub(super) async fn topic(server: &Client, arn: &str) -> Result<Topic, Error> {
         .query(QueryService::Sns, "ListTagsForResource", &named)
         .await
     {
-        Ok(answer) => answer.pairs("member", "Key", "Value"),
+        Ok(response) => response.pairs("member", "Key", "Value"),
         Err(error) if error.is_unsupported() || error.is_denied() => Texts::new(),
         Err(error) => return Err(error),
     };
@@ -231,10 +231,10 @@ async fn subscription(server: &Client, listed: &Element) -> Result<Subscription,
     let mut attributes = Texts::new();
     if let Some(arn) = &arn {
         let asked = parameters(&[("SubscriptionArn", arn)]);
-        let answer = server
+        let response = server
             .query(QueryService::Sns, "GetSubscriptionAttributes", &asked)
             .await?;
-        attributes = answer.pairs("entry", "key", "value");
+        attributes = response.pairs("entry", "key", "value");
         let has_filter = attributes
             .get("FilterPolicy")
             .is_some_and(|filter| !filter.is_empty());
@@ -278,14 +278,14 @@ async fn streams(server: &Client) -> Result<Vec<Stream>, Error> {
 /// A stream, if there is one of that name, and whether it is ready for changes.
 pub(super) async fn stream(server: &Client, name: &str) -> Result<Option<(Stream, bool)>, Error> {
     let asked = json!({ "StreamName": name });
-    let answer = match server
+    let response = match server
         .json(JsonService::Kinesis, "DescribeStreamSummary", &asked)
         .await
     {
         Err(error) if error.is_missing() => return Ok(None),
-        answer => answer?,
+        response => response?,
     };
-    let summary = &answer["StreamDescriptionSummary"];
+    let summary = &response["StreamDescriptionSummary"];
     let tags = server
         .json(JsonService::Kinesis, "ListTagsForStream", &asked)
         .await?;

@@ -80,11 +80,11 @@ impl Importer<'_> {
             &plain(&wanted.attributes),
         ));
         asked.extend(numbered("Tags.member", ["Key", "Value"], &wanted.tags));
-        let answer = self
+        let response = self
             .server
             .query(QueryService::Sns, "CreateTopic", &asked)
             .await?;
-        let arn = answer.text("TopicArn").unwrap_or_default();
+        let arn = response.text("TopicArn").unwrap_or_default();
         let topic = reading::topic(self.server, &arn).await?;
         Ok((arn, topic))
     }

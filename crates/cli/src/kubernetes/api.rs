@@ -22,7 +22,7 @@ const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Request timeout.
 const REQUEST_MAX: Duration = Duration::from_secs(5);
 /// Maximum size of a response. A Scale object has a few hundred bytes.
-const ANSWER_BYTES_MAX: u64 = 1024 * 1024;
+const RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
 const HEADERS_MAX: usize = 64;
 
 /// A client of the API server, with this pod's service account.
@@ -74,7 +74,7 @@ impl Api {
     /// `spec.replicas` of a StatefulSet.
     pub(super) async fn replicas(&self, namespace: &str, name: &str) -> Result<u64, Error> {
         let path = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{name}/scale");
-        let answer = tokio::time::timeout(REQUEST_MAX, self.get(&path))
+        let reply = tokio::time::timeout(REQUEST_MAX, self.get(&path))
             .await
             .map_err(|_| {
                 Error::Message(format!(
@@ -83,7 +83,7 @@ impl Api {
                     REQUEST_MAX.as_secs()
                 ))
             })??;
-        let (status, body) = split(&answer)?;
+        let (status, body) = split(&reply)?;
         match status {
             200 => wanted(body),
             401 | 403 => Err(Error::Message(format!(
@@ -112,15 +112,15 @@ impl Api {
         );
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
-        let mut answer = Vec::new();
+        let mut reply = Vec::new();
         let read = (&mut stream)
-            .take(ANSWER_BYTES_MAX)
-            .read_to_end(&mut answer)
+            .take(RESPONSE_BYTES_MAX)
+            .read_to_end(&mut reply)
             .await;
         match read {
-            Ok(_) => Ok(answer),
+            Ok(_) => Ok(reply),
             // The server closed the connection without TLS's `close_notify`. An incomplete response fails to parse.
-            Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => Ok(answer),
+            Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => Ok(reply),
             Err(e) => Err(e.into()),
         }
     }
@@ -148,14 +148,13 @@ fn connector(authority: &[u8]) -> Result<TlsConnector, Error> {
 }
 
 /// Splits a response into status and body.
-fn split(answer: &[u8]) -> Result<(u16, &[u8]), Error> {
+fn split(reply: &[u8]) -> Result<(u16, &[u8]), Error> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
-    match response.parse(answer) {
-        Ok(httparse::Status::Complete(head)) => Ok((
-            response.code.unwrap_or(0),
-            answer.get(head..).unwrap_or(&[]),
-        )),
+    match response.parse(reply) {
+        Ok(httparse::Status::Complete(head)) => {
+            Ok((response.code.unwrap_or(0), reply.get(head..).unwrap_or(&[])))
+        }
         Ok(httparse::Status::Partial) => Err(Error::Message(
             "the Kubernetes API server's response is truncated".to_owned(),
         )),

@@ -274,10 +274,10 @@ fn per_second(rate: Option<f64>) -> String {
 async fn attributes(of: &Of, name: &str) -> Result<BTreeMap<String, String>, Error> {
     let client = of.client().await?;
     let request = json!({ "QueueUrl": name, "AttributeNames": ["All"] });
-    let answer = client
+    let reply = client
         .json(JsonService::Sqs, "GetQueueAttributes", &request)
         .await;
-    let answer = match answer {
+    let reply = match reply {
         // The operator token authorizes the rest of the page, but no SQS request.
         Err(error) if error.code() == "UnrecognizedClientException" => {
             crate::connection::warn(
@@ -285,9 +285,9 @@ async fn attributes(of: &Of, name: &str) -> Result<BTreeMap<String, String>, Err
             );
             return Ok(BTreeMap::new());
         }
-        answer => answer?,
+        reply => reply?,
     };
-    let AttributesResponse { mut attributes } = parse(&answer)?;
+    let AttributesResponse { mut attributes } = parse(&reply)?;
     attributes.retain(|name, _| !SHOWN_ELSEWHERE.contains(&name.as_str()));
     Ok(attributes)
 }

@@ -135,13 +135,13 @@ async fn put(client: &Client, name: &str, mut left: VecDeque<String>) -> Result<
         let batch: Vec<String> = left.drain(..count).collect();
         let records = batch.iter().map(|line| json!({ "Data": line }));
         let request = json!({ "DeliveryStreamName": name, "Records": records.collect::<Vec<_>>() });
-        let answer = client
+        let reply = client
             .json(JsonService::Firehose, "PutRecordBatch", &request)
             .await?;
-        let answers = parse::<BatchResponse>(&answer)?.request_responses;
-        let again = batch.into_iter().zip(answers);
+        let results = parse::<BatchResponse>(&reply)?.request_responses;
+        let again = batch.into_iter().zip(results);
         let again: Vec<String> = again
-            .filter(|(_, answer)| answer.record_id.is_none())
+            .filter(|(_, reply)| reply.record_id.is_none())
             .map(|(line, _)| line)
             .collect();
         stalled_requests = if again.len() == count {

@@ -16,7 +16,7 @@ use crate::bootstrap::{Bootstrap, members_to};
 ///
 /// # Errors
 /// Fails if the request cannot be decoded.
-pub async fn answer_join(
+pub async fn handle_join(
     bootstrap: &Bootstrap,
     router: Option<&Router>,
     body: Bytes,

@@ -303,7 +303,7 @@ impl Bootstrap {
     ///
     /// # Errors
     /// Fails if the stored membership cannot be read.
-    pub fn answer_hello(&self) -> Result<Bytes, RemoteError> {
+    pub fn handle_hello(&self) -> Result<Bytes, RemoteError> {
         let known = self.membership().map_err(malformed)?;
         let (cluster, membership) = known.unwrap_or_default();
         let reply = proto::HelloReply {
@@ -323,7 +323,7 @@ impl Bootstrap {
     ///
     /// # Errors
     /// Fails if the request cannot be decoded or the membership cannot be stored.
-    pub fn answer_adopt(&self, body: Bytes) -> Result<Bytes, RemoteError> {
+    pub fn handle_adopt(&self, body: Bytes) -> Result<Bytes, RemoteError> {
         let request = proto::AdoptRequest::decode(body).map_err(malformed)?;
         let reply = self.adopt(request).map_err(malformed)?;
         Ok(reply.encode_to_vec().into())

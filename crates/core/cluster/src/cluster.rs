@@ -83,30 +83,30 @@ impl State {
     /// The request handlers and the catalog watcher that every member runs.
     pub fn duties(self: &Arc<Self>) -> Duties {
         let mut duties = Duties::default();
-        duties.answer(method::REPORT, self, |router, state, question| async move {
-            report::answer(&Cluster { router, state }, question.body)
+        duties.register_handler(method::REPORT, self, |router, state, request| async move {
+            report::handle_request(&Cluster { router, state }, request.body)
         });
-        duties.answer(method::RELEASE, self, |router, _, question| async move {
-            local_copies::answer_release(&router, question).await
+        duties.register_handler(method::RELEASE, self, |router, _, request| async move {
+            local_copies::handle_release(&router, request).await
         });
-        duties.answer(method::HAND_OVER, self, |router, _, question| async move {
-            leader_transfer::answer_hand_over(&router, question).await
+        duties.register_handler(method::HAND_OVER, self, |router, _, request| async move {
+            leader_transfer::handle_transfer_leader(&router, request).await
         });
-        duties.answer(method::BACKUP, self, |router, state, question| async move {
-            backup::answer(&Cluster { router, state }, question).await
+        duties.register_handler(method::BACKUP, self, |router, state, request| async move {
+            backup::handle_request(&Cluster { router, state }, request).await
         });
-        duties.answer(
+        duties.register_handler(
             method::INCREMENTAL_BACKUP,
             self,
-            |router, state, question| async move {
-                incremental::answer(&Cluster { router, state }, question).await
+            |router, state, request| async move {
+                incremental::handle_request(&Cluster { router, state }, request).await
             },
         );
-        duties.answer(
+        duties.register_handler(
             method::BACKUP_CUT,
             self,
-            |router, state, question| async move {
-                backup::answer_cut(&Cluster { router, state }, question).await
+            |router, state, request| async move {
+                backup::handle_cut_request(&Cluster { router, state }, request).await
             },
         );
         duties.watchers.push(self.clone());

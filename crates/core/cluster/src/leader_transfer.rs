@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_replica::Group;
 use levada_router::method::{self, malformed};
-use levada_router::{DiskHealth, Question, Route, Router, proto};
+use levada_router::{DiskHealth, PeerRequest, Route, Router, proto};
 use levada_rpc::{Class, PeerState, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -183,12 +183,12 @@ async fn ask(
 }
 
 /// Handles another member's request to transfer a partition's leadership.
-pub(crate) async fn answer_hand_over(
+pub(crate) async fn handle_transfer_leader(
     router: &Router,
-    question: Question,
+    peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let request = proto::HandOverRequest::decode(question.body).map_err(malformed)?;
-    let partition = question.partition;
+    let request = proto::HandOverRequest::decode(peer_request.body).map_err(malformed)?;
+    let partition = peer_request.partition;
     let error = match router.route(partition).and_then(|r| r.led_group()) {
         Some(group) => begin(router, &group, NodeId(request.to)).await.err(),
         None => Some(format!(

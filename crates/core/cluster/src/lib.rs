@@ -36,7 +36,7 @@ mod stored_membership;
 mod timelines;
 
 pub use addresses::readdress;
-pub use admission::answer_join;
+pub use admission::handle_join;
 pub use bootstrap::Bootstrap;
 pub use clocks::compare_clocks;
 pub use cluster::{Cluster, ReadMemoryWaits, ReadTimeZones, State};
@@ -53,7 +53,7 @@ pub use links::watch_members;
 pub use local_copies::{begin_copy, keep_copies};
 pub use membership::see_changes_through;
 pub use operations::{OperationError, Operator};
-pub use removal::{answer_standing, empty_directory, farewell, watch_standing};
+pub use removal::{empty_directory, farewell, handle_membership_status, watch_standing};
 pub use report::{ClusterReport, NodeReport, PartitionReport};
 pub use start_error::StartError;
 pub use stored_membership::{Fenced, Membership};

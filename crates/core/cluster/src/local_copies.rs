@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_placement::COPIES;
 use levada_replica::Group;
-use levada_router::{Question, Route, Router, drive, method, proto, ship, watch_health};
+use levada_router::{PeerRequest, Route, Router, drive, method, proto, ship, watch_health};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -222,11 +222,11 @@ async fn is_released(router: &Router, route: &Route) -> bool {
 }
 
 /// Handles a member's query whether it may delete its replica.
-pub(crate) async fn answer_release(
+pub(crate) async fn handle_release(
     router: &Router,
-    question: Question,
+    peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let (partition, from) = (question.partition, question.from);
+    let (partition, from) = (peer_request.partition, peer_request.from);
     let released = match router.route(partition).and_then(|route| route.led_group()) {
         // A deposed leader must not confirm the removal. `read_index` fails on such a leader.
         Some(group) if group.read_index().await.is_ok() => {

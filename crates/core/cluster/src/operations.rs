@@ -438,13 +438,13 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
         .chain(all_of_few)
         .filter(|v| v.contains(&node))
     {
-        let answering = voters.intersection(&up).count();
-        let others = answering - usize::from(up.contains(&node));
+        let reachable = voters.intersection(&up).count();
+        let others = reachable - usize::from(up.contains(&node));
         let remaining = voters.len() - 1 + usize::from(is_replaced(voters));
         let have = others + usize::from(is_replaced(voters));
         let needed = remaining / 2 + 1;
         // The change itself needs a majority of the current voters, which includes the node if it is reachable.
-        if have >= needed && answering > voters.len() / 2 {
+        if have >= needed && reachable > voters.len() / 2 {
             continue;
         }
         let down: Vec<String> = voters
@@ -454,7 +454,7 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
             .collect();
         if have >= needed {
             return rejected(format!(
-                "only {answering} of the {} voters of a partition on {node} are reachable, so they cannot agree on its removal; bring {} back online first",
+                "only {reachable} of the {} voters of a partition on {node} are reachable, so they cannot agree on its removal; bring {} back online first",
                 voters.len(),
                 down.join(", ")
             ));

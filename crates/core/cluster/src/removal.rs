@@ -62,7 +62,10 @@ pub fn empty_directory(path: &Path) -> Result<(), StartError> {
 ///
 /// # Errors
 /// Fails if the request cannot be decoded.
-pub fn answer_standing(router: Option<&Router>, body: Bytes) -> Result<Bytes, RemoteError> {
+pub fn handle_membership_status(
+    router: Option<&Router>,
+    body: Bytes,
+) -> Result<Bytes, RemoteError> {
     let request = proto::StandingRequest::decode(body).map_err(malformed)?;
     let reply = router.map(|router| standing_of(router, &request));
     Ok(reply.unwrap_or_default().encode_to_vec().into())

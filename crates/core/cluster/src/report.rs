@@ -262,7 +262,7 @@ fn clocks_of_this_node(router: &Router) -> proto::ReportReply {
 }
 
 /// Handles another member's request for this node's report.
-pub(crate) fn answer(cluster: &Cluster, body: Bytes) -> Result<Bytes, RemoteError> {
+pub(crate) fn handle_request(cluster: &Cluster, body: Bytes) -> Result<Bytes, RemoteError> {
     let request = proto::ReportRequest::decode(body).map_err(method::malformed)?;
     let reply = if request.clock_only {
         proto::ReportReply {

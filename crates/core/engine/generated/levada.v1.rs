@@ -1578,7 +1578,7 @@ pub struct Proposal {
     pub sequence: u64,
     /// The proposer has received the outcomes up to and including this sequence number, so they can be evicted.
     #[prost(uint64, tag = "3")]
-    pub answered_through: u64,
+    pub acknowledged_through: u64,
     #[prost(message, repeated, tag = "4")]
     pub commands: ::prost::alloc::vec::Vec<Command>,
 }

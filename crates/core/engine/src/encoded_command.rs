@@ -113,7 +113,7 @@ mod tests {
         let mut proposal = Proposal {
             origin: u64::MAX,
             sequence: 300,
-            answered_through: 299,
+            acknowledged_through: 299,
             commands: Vec::new(),
         };
         let joined = EncodedCommand::join(&kinds.clone().map(Into::into), &proposal);

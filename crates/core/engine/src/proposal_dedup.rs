@@ -17,7 +17,7 @@ use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
 const IDLE_MS: u64 = 600_000;
 /// Maximum number of cached outcomes per proposer, which has far fewer proposals in flight. Beyond it, the oldest count
 /// as acknowledged.
-const ANSWERS_PER_LANE_MAX: usize = 4_096;
+const OUTCOMES_PER_PROPOSER_MAX: usize = 4_096;
 /// The approximate size of the outcome of a single-message send.
 const OUTCOME_BYTES: usize = 32;
 
@@ -27,7 +27,7 @@ struct Lane {
     /// Every sequence number up to this one was applied, and its outcomes were evicted.
     forgotten_through: u64,
     /// The encoded outcomes by sequence number, each with a length prefix.
-    answers: BTreeMap<u64, Bytes>,
+    outcomes: BTreeMap<u64, Bytes>,
 }
 
 /// Whether a proposal was applied before.
@@ -64,23 +64,23 @@ impl ProposalDedup {
         at: Timestamp,
         origin: u64,
         sequence: u64,
-        answered_through: u64,
+        acknowledged_through: u64,
     ) -> Seen {
         let lane = self.lanes.entry(origin).or_default();
         self.idle.remove(&(lane.last_at, origin));
         self.idle.insert((at, origin));
         lane.last_at = at;
         // A proposer cannot acknowledge the proposal that it is sending.
-        let answered_through = answered_through.min(sequence.saturating_sub(1));
-        if answered_through > lane.forgotten_through {
-            lane.forgotten_through = answered_through;
-            lane.answers = lane.answers.split_off(&(answered_through + 1));
+        let acknowledged_through = acknowledged_through.min(sequence.saturating_sub(1));
+        if acknowledged_through > lane.forgotten_through {
+            lane.forgotten_through = acknowledged_through;
+            lane.outcomes = lane.outcomes.split_off(&(acknowledged_through + 1));
         }
         if sequence <= lane.forgotten_through {
             return Seen::Before(Vec::new());
         }
-        match lane.answers.get(&sequence) {
-            Some(answer) => Seen::Before(decode_outcomes(answer.clone())),
+        match lane.outcomes.get(&sequence) {
+            Some(encoded) => Seen::Before(decode_outcomes(encoded.clone())),
             None => Seen::New,
         }
     }
@@ -90,9 +90,9 @@ impl ProposalDedup {
         let Some(lane) = self.lanes.get_mut(&origin) else {
             return;
         };
-        lane.answers.insert(sequence, encode_outcomes(outcomes));
-        if lane.answers.len() > ANSWERS_PER_LANE_MAX
-            && let Some((oldest, _)) = lane.answers.pop_first()
+        lane.outcomes.insert(sequence, encode_outcomes(outcomes));
+        if lane.outcomes.len() > OUTCOMES_PER_PROPOSER_MAX
+            && let Some((oldest, _)) = lane.outcomes.pop_first()
         {
             lane.forgotten_through = lane.forgotten_through.max(oldest);
         }
@@ -104,11 +104,11 @@ impl ProposalDedup {
             w.time(lane.last_at);
             w.u64(lane.forgotten_through);
             rows.put(Table::Lane, &origin.to_be_bytes(), w.finish());
-            for (sequence, answer) in &lane.answers {
+            for (sequence, encoded) in &lane.outcomes {
                 let mut key = [0; 16];
                 key[..8].copy_from_slice(&origin.to_be_bytes());
                 key[8..].copy_from_slice(&sequence.to_be_bytes());
-                rows.put(Table::Answer, &key, answer.clone());
+                rows.put(Table::Outcome, &key, encoded.clone());
             }
         }
     }
@@ -129,7 +129,7 @@ impl ProposalDedup {
             self.idle.insert((lane.last_at, origin));
         } else {
             let sequence = u64::from_be_bytes(key_field(key, 8, "lane")?);
-            lane.answers.insert(sequence, value.clone());
+            lane.outcomes.insert(sequence, value.clone());
         }
         Ok(())
     }
@@ -161,10 +161,10 @@ fn without_records(receive: &ReceiveOutcome) -> Outcome {
     }
 }
 
-fn decode_outcomes(mut answer: Bytes) -> Vec<Outcome> {
+fn decode_outcomes(mut encoded: Bytes) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
-    while answer.has_remaining() {
-        match Outcome::decode_length_delimited(&mut answer) {
+    while encoded.has_remaining() {
+        match Outcome::decode_length_delimited(&mut encoded) {
             Ok(outcome) => outcomes.push(outcome),
             Err(_) => break,
         }

@@ -34,7 +34,7 @@ pub(crate) enum Table {
     /// By origin: the deduplication state of a proposer.
     Lane = 0x02,
     /// By origin and sequence: cached outcomes.
-    Answer = 0x03,
+    Outcome = 0x03,
     /// By queue: when it was dropped.
     Dropped = 0x04,
     /// By destination: the next number of its outbox.

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use levada_cluster::{Bootstrap, answer_join, answer_standing};
+use levada_cluster::{Bootstrap, handle_join, handle_membership_status};
 use levada_replica::is_raft_method;
 use levada_router::method::{self, NOT_A_MEMBER};
-use levada_router::{Question, Router};
+use levada_router::{PeerRequest, Router};
 use levada_rpc::{Caller, PeerHandler, Peers, RemoteError, StreamReceiver, StreamSender};
 use levada_types::PartitionId;
 
@@ -58,10 +58,10 @@ impl PeerHandler for Handler {
             let (bootstrap, router) = (self.bootstrap.clone(), self.router.get().cloned());
             return async move {
                 match method {
-                    method::HELLO => bootstrap.answer_hello(),
-                    method::ADOPT => bootstrap.answer_adopt(body),
-                    method::STANDING => answer_standing(router.as_ref(), body),
-                    _ => answer_join(&bootstrap, router.as_ref(), body).await,
+                    method::HELLO => bootstrap.handle_hello(),
+                    method::ADOPT => bootstrap.handle_adopt(body),
+                    method::STANDING => handle_membership_status(router.as_ref(), body),
+                    _ => handle_join(&bootstrap, router.as_ref(), body).await,
                 }
             }
             .boxed();
@@ -78,13 +78,13 @@ impl PeerHandler for Handler {
                     .call(from.node, method, partition, body)
                     .await;
             }
-            let question = Question {
+            let peer_request = PeerRequest {
                 from: from.node,
                 method,
                 partition,
                 body,
             };
-            router.answer(question).await
+            router.handle_request(peer_request).await
         }
         .boxed()
     }

@@ -28,8 +28,8 @@ async fn child_process_applies_a_newer_command() {
     if is_new {
         node.wait_ready().await;
         let group = node.replicas().group(PartitionId(1)).expect("a partition");
-        let answer = group.propose(Bytes::from_static(&NEWER), false).await;
-        assert!(answer.is_err(), "it was applied: {answer:?}");
+        let result = group.propose(Bytes::from_static(&NEWER), false).await;
+        assert!(result.is_err(), "it was applied: {result:?}");
     }
     tokio::time::sleep(Duration::from_secs(20)).await;
 }

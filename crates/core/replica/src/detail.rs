@@ -66,9 +66,9 @@ impl GroupDetail {
     }
 
     /// The voter sets in which the reachable nodes are not a majority. Each of them blocks elections and commits.
-    pub fn lacks(&self, answers: impl Fn(NodeId) -> bool) -> Vec<&BTreeSet<NodeId>> {
+    pub fn lacks(&self, is_reachable: impl Fn(NodeId) -> bool) -> Vec<&BTreeSet<NodeId>> {
         let has_majority = |set: &&BTreeSet<NodeId>| {
-            2 * set.iter().filter(|node| answers(**node)).count() > set.len()
+            2 * set.iter().filter(|node| is_reachable(**node)).count() > set.len()
         };
         self.voters
             .iter()

@@ -264,7 +264,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 Err(error) => return Ok(failed_session(input, rpc_error(error))),
             };
             let session = Session::new(input, self.target, tx, rx, self.seat.clone());
-            Ok(session.answers())
+            Ok(session.responses())
         })
     }
 

@@ -87,12 +87,12 @@ impl InFlight {
 
     /// Completes the oldest sent request. Returns true if the response must be hidden from openraft, which would
     /// mistake it for the response to a later request.
-    fn answer(&mut self, matched: Option<&LogId>) -> bool {
-        let answered = std::iter::from_fn(|| self.given.pop_front()).find(|given| given.is_sent);
-        if let Some(given) = answered.as_ref().filter(|given| given.races) {
-            self.pace.answered(given.end <= self.committed);
+    fn on_response(&mut self, matched: Option<&LogId>) -> bool {
+        let completed = std::iter::from_fn(|| self.given.pop_front()).find(|given| given.is_sent);
+        if let Some(given) = completed.as_ref().filter(|given| given.races) {
+            self.pace.record_response(given.end <= self.committed);
         }
-        let is_late = answered.is_some_and(|given| given.at.elapsed() >= LATE);
+        let is_late = completed.is_some_and(|given| given.at.elapsed() >= LATE);
         let is_taken_for = |later: &Given| later.end.as_ref() <= matched;
         is_late && self.given.front().is_some_and(is_taken_for)
     }
@@ -136,7 +136,7 @@ impl Session {
     }
 
     /// The responses, up to and including the first that is not `Matched`.
-    pub(crate) fn answers(
+    pub(crate) fn responses(
         self,
     ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, RpcError>> {
         futures::stream::unfold(Some(self), |session| async move {
@@ -147,7 +147,7 @@ impl Session {
                     Event::Lost => Some((Err(lost()), None)),
                     Event::Reply(reply) => match append_reply_from(reply) {
                         Ok(Ok(matched)) => {
-                            if lock(&session.in_flight).answer(matched.as_ref()) {
+                            if lock(&session.in_flight).on_response(matched.as_ref()) {
                                 continue;
                             }
                             Some((Ok(Ok(matched)), Some(session)))
@@ -288,9 +288,9 @@ mod tests {
             tokio::time::advance(waits).await;
             in_flight.give(&bare);
             in_flight.send(&bare);
-            assert_eq!(in_flight.answer(end(&first).as_ref()), is_held_back);
+            assert_eq!(in_flight.on_response(end(&first).as_ref()), is_held_back);
             assert!(
-                !in_flight.answer(end(&first).as_ref()),
+                !in_flight.on_response(end(&first).as_ref()),
                 "the later request's own response"
             );
         }
@@ -301,7 +301,7 @@ mod tests {
         tokio::time::advance(LATE).await;
         in_flight.give(&request(2, 1));
         in_flight.send(&request(2, 1));
-        assert!(!in_flight.answer(end(&first).as_ref()));
+        assert!(!in_flight.on_response(end(&first).as_ref()));
     }
 
     #[tokio::test(start_paused = true)]
@@ -339,7 +339,7 @@ mod tests {
                 if is_slower {
                     in_flight.give(&request(index, 0));
                 }
-                in_flight.answer(Some(&id(index)));
+                in_flight.on_response(Some(&id(index)));
             }
             assert_eq!(paused, is_slower);
         }

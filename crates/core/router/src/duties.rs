@@ -18,7 +18,7 @@ use crate::Router;
 
 /// A request from another node, or from this node if it leads the partition itself.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct PeerRequest {
     /// The calling node.
     pub from: NodeId,
     /// The RPC method: one of the constants in [`crate::method`].
@@ -30,8 +30,9 @@ pub struct Question {
 }
 
 /// Handles the requests of one RPC method.
-pub type Answer =
-    Box<dyn Fn(Router, Question) -> BoxFuture<'static, Result<Bytes, RemoteError>> + Send + Sync>;
+pub type RequestHandler = Box<
+    dyn Fn(Router, PeerRequest) -> BoxFuture<'static, Result<Bytes, RemoteError>> + Send + Sync,
+>;
 
 /// A task that runs as long as the node has a replica of a partition.
 pub type CopyTask = Box<dyn Fn(Router, Arc<Group>) -> BoxFuture<'static, ()> + Send + Sync>;
@@ -67,7 +68,7 @@ pub struct CatalogChange {
 #[derive(Default)]
 pub struct Duties {
     /// Request handlers by RPC method.
-    pub answers: BTreeMap<u32, Answer>,
+    pub handlers: BTreeMap<u32, RequestHandler>,
     /// Tasks that run for each local replica.
     pub beside_copies: Vec<CopyTask>,
     /// Watchers, in the order in which they are notified.
@@ -76,24 +77,25 @@ pub struct Duties {
 
 impl Duties {
     /// Registers the handler of an RPC method. `handler` receives the `state` of the registering crate.
-    pub fn answer<S, F>(
+    pub fn register_handler<S, F>(
         &mut self,
         method: u32,
         state: &Arc<S>,
-        answer: impl Fn(Router, Arc<S>, Question) -> F + Send + Sync + 'static,
+        handler: impl Fn(Router, Arc<S>, PeerRequest) -> F + Send + Sync + 'static,
     ) where
         S: Send + Sync + 'static,
         F: Future<Output = Result<Bytes, RemoteError>> + Send + 'static,
     {
         let state = state.clone();
-        let answer: Answer =
-            Box::new(move |router, question| Box::pin(answer(router, state.clone(), question)));
-        self.answers.insert(method, answer);
+        let handler: RequestHandler = Box::new(move |router, peer_request| {
+            Box::pin(handler(router, state.clone(), peer_request))
+        });
+        self.handlers.insert(method, handler);
     }
 
     /// Adds the hooks of another crate.
     pub fn extend(&mut self, other: Self) {
-        self.answers.extend(other.answers);
+        self.handlers.extend(other.handlers);
         self.beside_copies.extend(other.beside_copies);
         self.watchers.extend(other.watchers);
     }

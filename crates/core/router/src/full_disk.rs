@@ -15,7 +15,7 @@ use prost::Message as _;
 
 use crate::compaction::{release_old_copies, round_bytes_max, total_bytes};
 use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
-use crate::{Question, Route, RouteError, Router, method};
+use crate::{PeerRequest, Route, RouteError, Router, method};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The number of blocks in one request.
@@ -137,12 +137,12 @@ async fn trim(router: &Router, route: &Route, written: &mut u64) -> Result<(), R
     Ok(())
 }
 
-pub(crate) async fn answer_block_counts(
+pub(crate) async fn handle_block_counts(
     router: &Router,
-    question: Question,
+    peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let request = BlockCountsRequest::decode(question.body).map_err(method::malformed)?;
-    let group = router.led_and_current(question.partition).await?;
+    let request = BlockCountsRequest::decode(peer_request.body).map_err(method::malformed)?;
+    let group = router.led_and_current(peer_request.partition).await?;
     let count = |name: &FetchBlockRequest| {
         let block = BlockRef {
             queue: QueueId(name.queue),

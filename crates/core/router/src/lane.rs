@@ -93,7 +93,7 @@ impl Lane {
         claims_from: u64,
         timeout: Duration,
     ) -> Result<Applied, RouteError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let job = Job {
             command,
             claims_from,
@@ -104,7 +104,7 @@ impl Lane {
         self.jobs
             .try_send(job)
             .map_err(|_| RouteError::Overloaded)?;
-        answer.await.unwrap_or(Err(RouteError::Unavailable))
+        response.await.unwrap_or(Err(RouteError::Unavailable))
     }
 }
 
@@ -197,7 +197,7 @@ async fn run(
                     let took = flight.sent.elapsed();
                     pace.committed(flight.bytes, took);
                     if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
-                        pace.answered(flight.commands, queue.len(), took);
+                        pace.record_responses(flight.commands, queue.len(), took);
                     }
                 }
             }
@@ -252,7 +252,7 @@ async fn gather<T>(
     let mut gathered = pin!(tokio::time::timeout_at(until, queue.holds(commands)));
     loop {
         tokio::select! {
-            Some(answered) = in_flight.next() => landed(answered),
+            Some(completed) = in_flight.next() => landed(completed),
             _ = &mut gathered => return,
         }
     }
@@ -316,7 +316,7 @@ fn propose(
     jobs: Vec<Job>,
     numbers: &mut Numbers,
 ) -> impl Future<Output = u64> + use<> {
-    let (sequence, answered_through) = numbers.take(Flight::of(&jobs));
+    let (sequence, acknowledged_through) = numbers.take(Flight::of(&jobs));
     let deadline = jobs
         .iter()
         .map(|job| job.deadline)
@@ -341,7 +341,7 @@ fn propose(
     let proposal = proto::Proposal {
         origin,
         sequence,
-        answered_through,
+        acknowledged_through,
         commands: Vec::new(),
     };
     let encoded = EncodedProposal {
@@ -357,24 +357,24 @@ fn propose(
     };
     async move {
         let abandoned = || only_claims && replies.iter().all(oneshot::Sender::is_closed);
-        let answer = proposer.propose(&encoded, deadline, &abandoned).await;
-        match answer {
-            Ok(answered) if answered.outcomes.len() == replies.len() => {
-                let results = answered.outcomes.into_iter().zip(attempts);
+        let result = proposer.propose(&encoded, deadline, &abandoned).await;
+        match result {
+            Ok(response) if response.outcomes.len() == replies.len() => {
+                let results = response.outcomes.into_iter().zip(attempts);
                 for (reply, (outcome, has_attempt)) in replies.into_iter().zip(results) {
                     let applied = Applied {
                         claims: ClaimGuard::new(&resolver, &outcome, has_attempt),
                         outcome,
-                        index: answered.applied_index,
+                        index: response.applied_index,
                     };
                     // If the caller was cancelled, dropping the result releases its claims.
                     let _ = reply.send(Ok(applied));
                 }
             }
-            Ok(answered) => {
+            Ok(response) => {
                 tracing::error!(
                     expected = replies.len(),
-                    got = answered.outcomes.len(),
+                    got = response.outcomes.len(),
                     "the number of results for a Raft proposal does not match its number of commands"
                 );
                 for reply in replies {

@@ -13,7 +13,7 @@ use crate::method::malformed;
 use crate::{Router, method, proto};
 
 /// After this time a member responds even if nothing has changed.
-const ANSWER_AFTER: Duration = Duration::from_secs(5);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a request; longer than [`LONG_POLL_TIMEOUT`].
 const ASK_TIMEOUT: Duration = Duration::from_secs(7);
 /// Delay after a response, which limits the polling rate when a member's leadership changes frequently.
@@ -66,12 +66,15 @@ fn apply(router: &Router, reply: &proto::LedReply) {
 }
 
 /// Responds with the partitions that this node leads.
-pub(crate) async fn answer(router: &Router, body: Bytes) -> Result<Bytes, RemoteError> {
+pub(crate) async fn handle_leadership_request(
+    router: &Router,
+    body: Bytes,
+) -> Result<Bytes, RemoteError> {
     let request = proto::LedRequest::decode(body).map_err(malformed)?;
     let mut led = router.led_changes();
     let changed = led.wait_for(|now| *now != request.known);
     // After a timeout, the unchanged list is returned.
-    let _ = tokio::time::timeout(ANSWER_AFTER, changed).await;
+    let _ = tokio::time::timeout(LONG_POLL_TIMEOUT, changed).await;
     let now = *router.led_changes().borrow();
     let hosted = router.hosted();
     let led = hosted

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::method::{NO_REPLICA, NOT_LEADER, TIER_UNREADABLE, UNKNOWN, UNREADABLE, not_leader};
 use crate::router::REQUEST_TIMEOUT;
-use crate::{Question, RouteError, Router};
+use crate::{PeerRequest, RouteError, Router};
 
 /// Timeout of one attempt, after which the leader is looked up again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,8 +32,8 @@ impl Router {
         method: u32,
         request: &impl prost::Message,
     ) -> Result<T, RouteError> {
-        let answer = self.ask_leader(partition, method, request).await?;
-        T::decode(answer).map_err(|error| RouteError::Unreadable(error.to_string()))
+        let response = self.ask_leader(partition, method, request).await?;
+        T::decode(response).map_err(|error| RouteError::Unreadable(error.to_string()))
     }
 
     /// Sends a request to the partition's leader, and retries at the new leader if leadership changes before the
@@ -55,14 +55,14 @@ impl Router {
             let leader = route.leader();
             let failure = match leader {
                 Some(node) if node == self.node() => {
-                    let question = Question {
+                    let peer_request = PeerRequest {
                         from: node,
                         method,
                         partition,
                         body: body.clone(),
                     };
-                    match self.answer(question).await {
-                        Ok(answer) => return Ok(answer),
+                    match self.handle_request(peer_request).await {
+                        Ok(response) => return Ok(response),
                         Err(failure) => Some(CallError::Remote(failure)),
                     }
                 }
@@ -73,8 +73,8 @@ impl Router {
                         let call =
                             peer.call(Class::Bulk, method, partition.0, body.clone(), timeout);
                         tokio::select! {
-                            answer = call => match answer {
-                                Ok(answer) => return Ok(answer),
+                            response = call => match response {
+                                Ok(response) => return Ok(response),
                                 Err(error) => Some(error),
                             },
                             // A deposed leader may never respond.

@@ -10,7 +10,6 @@
 //!
 //! A receive returns a [`ClaimGuard`], which makes the `resolver` release messages that never reach a consumer.
 
-mod answers;
 mod assignment;
 mod catalog;
 mod catalog_rounds;
@@ -34,6 +33,7 @@ pub mod method;
 mod pace;
 mod partition;
 mod partition_events;
+mod peer_requests;
 mod proposer;
 mod reclaim;
 mod records;
@@ -60,7 +60,7 @@ pub use catalog_rounds::CatalogRounds;
 pub use claim_guard::ClaimGuard;
 pub use compaction::compact_blocks;
 pub use dropped::{DropCounters, DropReason, Dropped};
-pub use duties::{Answer, CatalogChange, CopyTask, Duties, Question, Watcher};
+pub use duties::{CatalogChange, CopyTask, Duties, PeerRequest, RequestHandler, Watcher};
 pub use error::RouteError;
 pub use expiry::with_write_expiry;
 pub use full_disk::recover_paused_replicas;

@@ -80,7 +80,7 @@ impl Backoff {
 struct Expected {
     /// Their commands, plus those that were already queued when the proposal completed.
     commands: usize,
-    answered_at: Instant,
+    responded_at: Instant,
     took: Duration,
     is_in_step: bool,
 }
@@ -88,9 +88,9 @@ struct Expected {
 impl Expected {
     /// The wait of a proposal whose first command arrives at `now`.
     fn wait(self, now: Instant) -> Wait {
-        let mut until = self.answered_at + (self.took / 2).clamp(GATHER, GATHER_MAX);
+        let mut until = self.responded_at + (self.took / 2).clamp(GATHER, GATHER_MAX);
         // A later command is not treated as the first of the returning callers.
-        let back_by = self.answered_at + (2 * self.took).clamp(2 * GATHER, GATHER_MAX);
+        let back_by = self.responded_at + (2 * self.took).clamp(2 * GATHER, GATHER_MAX);
         if self.is_in_step && now < back_by {
             until = until.max(now + self.took.min(GATHER_MAX));
         }
@@ -126,12 +126,12 @@ impl Pace {
     }
 
     /// Records that `completed` commands have just completed, while `waiting` are queued and none is in flight.
-    pub(crate) fn answered(&mut self, answered: usize, waiting: usize, took: Duration) {
+    pub(crate) fn record_responses(&mut self, completed: usize, waiting: usize, took: Duration) {
         self.expected = Some(Expected {
-            commands: answered + waiting,
-            answered_at: Instant::now(),
+            commands: completed + waiting,
+            responded_at: Instant::now(),
             took,
-            is_in_step: waiting == 0 && answered >= IN_STEP_CALLERS_MIN,
+            is_in_step: waiting == 0 && completed >= IN_STEP_CALLERS_MIN,
         });
     }
 
@@ -170,34 +170,34 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn proposal_waits_for_both_queued_and_returning_callers() {
         let mut pace = Pace::default();
-        pace.answered(12, 9, COMMIT);
+        pace.record_responses(12, 9, COMMIT);
         assert_eq!(waits(&pace), (21, COMMIT / 2));
         pace.gathered(21, 0);
-        pace.answered(21, 0, Duration::from_secs(1));
+        pace.record_responses(21, 0, Duration::from_secs(1));
         assert_eq!(waits(&pace), (21, GATHER_MAX));
-        pace.answered(1, 0, COMMIT);
+        pace.record_responses(1, 0, COMMIT);
         assert_eq!(waits(&pace).0, 1, "a single caller never waits");
     }
 
     #[tokio::test(start_paused = true)]
     async fn no_wait_for_callers_that_completed_long_ago() {
         let mut pace = Pace::default();
-        pace.answered(10, 0, COMMIT);
+        pace.record_responses(10, 0, COMMIT);
         tokio::time::advance(GATHER_MAX).await;
         assert_eq!(waits(&pace).1, Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_first_of_callers_in_step_waits_one_commit_for_the_others() {
-        for (answered, waiting, wait) in [
+        for (completed, waiting, wait) in [
             (IN_STEP_CALLERS_MIN, 0, COMMIT),
             (IN_STEP_CALLERS_MIN - 1, 0, Duration::ZERO),
             (20, 1, Duration::ZERO),
         ] {
             let mut pace = Pace::default();
-            pace.answered(answered, waiting, COMMIT);
+            pace.record_responses(completed, waiting, COMMIT);
             tokio::time::advance(COMMIT).await;
-            assert_eq!(waits(&pace), (answered + waiting, wait));
+            assert_eq!(waits(&pace), (completed + waiting, wait));
         }
     }
 

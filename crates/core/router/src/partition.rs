@@ -249,7 +249,7 @@ impl Route {
         let proposal = Proposal {
             origin,
             sequence,
-            answered_through: 0,
+            acknowledged_through: 0,
             commands: kinds
                 .into_iter()
                 .map(|kind| Command { kind: Some(kind) })
@@ -263,8 +263,8 @@ impl Route {
             expires_at_ms: crate::expiry::current(),
         };
         let deadline = Instant::now() + timeout;
-        let mut answered = self.proposer.propose(&encoded, deadline, &|| false).await?;
-        answered.outcomes.pop().ok_or(RouteError::Unavailable)
+        let mut response = self.proposer.propose(&encoded, deadline, &|| false).await?;
+        response.outcomes.pop().ok_or(RouteError::Unavailable)
     }
 
     /// Waits for catalog changes that concern this partition, and removes and returns them. Only one task may call

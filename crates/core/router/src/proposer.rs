@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const ATTACHED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The leader's response to a proposal.
-pub(crate) struct Answered {
+pub(crate) struct ProposalResponse {
     pub(crate) outcomes: Vec<Outcome>,
     /// A replica that has applied this entry sees the proposal's effects.
     pub(crate) applied_index: u64,
@@ -74,7 +74,7 @@ impl EncodedProposal {
 
 /// An attempt got no response. The proposal may still be applied, so the identical bytes are sent again to the current
 /// leader.
-struct NoAnswer;
+struct NoResponse;
 
 impl Proposer {
     /// Whether this is a single-node cluster.
@@ -94,7 +94,7 @@ impl Proposer {
         encoded: &EncodedProposal,
         deadline: Instant,
         abandoned: &(dyn Fn() -> bool + Sync),
-    ) -> Result<Answered, RouteError> {
+    ) -> Result<ProposalResponse, RouteError> {
         let again = encoded.again();
         let mut encoded = encoded;
         loop {
@@ -102,7 +102,7 @@ impl Proposer {
             let attempt = match leader {
                 Some(node) if node == self.node => self.propose_here(encoded).await,
                 Some(node) => self.propose_there(node, encoded, deadline).await,
-                None => Err(NoAnswer),
+                None => Err(NoResponse),
             };
             match attempt {
                 // The proposal has expired. An earlier attempt may have been applied.
@@ -110,14 +110,14 @@ impl Proposer {
                     return Err(RouteError::Unavailable);
                 }
                 Ok((outcomes, applied_index)) => {
-                    return Ok(Answered {
+                    return Ok(ProposalResponse {
                         outcomes,
                         applied_index,
                     });
                 }
                 // Wait even if the error named another leader: during a leadership transfer, the old leader names its
                 // successor before this node knows it. The wait ends as soon as this node learns of the new leader.
-                Err(NoAnswer) => self.wait_for_change(leader, deadline).await,
+                Err(NoResponse) => self.wait_for_change(leader, deadline).await,
             }
             if leader.is_some() {
                 encoded = &again;
@@ -144,11 +144,11 @@ impl Proposer {
     async fn propose_here(
         &self,
         encoded: &EncodedProposal,
-    ) -> Result<(Vec<Outcome>, u64), NoAnswer> {
-        let group = self.location.group().ok_or(NoAnswer)?;
+    ) -> Result<(Vec<Outcome>, u64), NoResponse> {
+        let group = self.location.group().ok_or(NoResponse)?;
         propose_at_leader(&group, &self.records, encoded)
             .await
-            .map_err(|_| NoAnswer)
+            .map_err(|_| NoResponse)
     }
 
     async fn propose_there(
@@ -156,8 +156,8 @@ impl Proposer {
         leader: NodeId,
         encoded: &EncodedProposal,
         deadline: Instant,
-    ) -> Result<(Vec<Outcome>, u64), NoAnswer> {
-        let peer = self.members.peer(leader).ok_or(NoAnswer)?;
+    ) -> Result<(Vec<Outcome>, u64), NoResponse> {
+        let peer = self.members.peer(leader).ok_or(NoResponse)?;
         let request = proto::ProposeRequest {
             proposal: encoded.proposal.clone(),
             claims_from: encoded.claims_from.clone(),
@@ -176,17 +176,17 @@ impl Proposer {
         // A deposed leader may never respond.
         let reply = tokio::select! {
             reply = call => reply,
-            _ = self.location.leader_changed(Some(leader)) => return Err(NoAnswer),
+            _ = self.location.leader_changed(Some(leader)) => return Err(NoResponse),
         };
         match reply {
             Ok(body) => match proto::ProposeReply::decode(body) {
                 Ok(reply) => Ok((reply.outcomes, reply.applied_index)),
                 Err(error) => {
                     tracing::error!(%error, %leader, "failed to decode a peer's response");
-                    Err(NoAnswer)
+                    Err(NoResponse)
                 }
             },
-            Err(_) => Err(NoAnswer),
+            Err(_) => Err(NoResponse),
         }
     }
 }

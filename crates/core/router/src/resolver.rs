@@ -227,7 +227,7 @@ async fn send_reports(proposer: &Proposer, catalog: &Group, mut inbox: Inbox<Que
         let proposal = proto::Proposal {
             origin,
             sequence,
-            answered_through: sequence - 1,
+            acknowledged_through: sequence - 1,
             commands,
         };
         propose(proposer, &proposal).await;
@@ -266,7 +266,7 @@ async fn propose(proposer: &Proposer, proposal: &proto::Proposal) -> Vec<proto::
         .propose(&encoded, Instant::now() + RETRY_TIME_MAX, &|| false)
         .await
     {
-        Ok(answered) => answered.outcomes,
+        Ok(response) => response.outcomes,
         Err(error) => {
             let partition = proposer.location.partition();
             tracing::warn!(%error, %partition, "failed to release undelivered messages; they may count as received");

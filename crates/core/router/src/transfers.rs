@@ -158,7 +158,7 @@ async fn send(router: &Router, destination: PartitionId, shipment: Shipment) -> 
     }
     let deliver = command::Kind::Deliver(shipment.into_command());
     match router.write(destination, deliver).await {
-        Ok((answer, _)) => match answer.kind {
+        Ok((outcome, _)) => match outcome.kind {
             Some(outcome::Kind::Misconfigured(m)) => {
                 configure_queue(router, destination, QueueId(m.queue)).await
             }

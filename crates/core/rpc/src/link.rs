@@ -20,7 +20,7 @@ use crate::proto::{Frame, FrameKind, Frames};
 use crate::roster::Roster;
 use crate::stream::{StreamReceiver, StreamSender};
 
-type Answer = Result<Bytes, CallError>;
+type CallResult = Result<Bytes, CallError>;
 
 #[derive(Debug)]
 pub(crate) struct Link {
@@ -32,7 +32,7 @@ pub(crate) struct Link {
 
 #[derive(Debug, Default)]
 struct Calls {
-    waiting: HashMap<u64, oneshot::Sender<Answer>>,
+    waiting: HashMap<u64, oneshot::Sender<CallResult>>,
     ended: bool,
 }
 
@@ -86,7 +86,7 @@ impl Link {
     pub(crate) fn register_call(
         &self,
         call: u64,
-    ) -> Result<(oneshot::Receiver<Answer>, Waiting<'_>), CallError> {
+    ) -> Result<(oneshot::Receiver<CallResult>, Waiting<'_>), CallError> {
         let (sender, receiver) = oneshot::channel();
         let mut calls = lock(&self.calls);
         if calls.ended {
@@ -99,16 +99,16 @@ impl Link {
         let waiting = Waiting {
             link: self,
             call,
-            answered: false,
+            is_complete: false,
         };
         Ok((receiver, waiting))
     }
 
-    fn answer(&self, call: u64, answer: Answer) {
+    fn complete_call(&self, call: u64, response: CallResult) {
         let waiting = lock(&self.calls).waiting.remove(&call);
         if let Some(waiting) = waiting {
             // The caller may have just timed out.
-            let _ = waiting.send(answer);
+            let _ = waiting.send(response);
         }
     }
 
@@ -116,8 +116,8 @@ impl Link {
     /// when that call or stream ended, and is dropped.
     pub(crate) fn take(self: &Arc<Self>, kind: FrameKind, frame: Frame) {
         match kind {
-            FrameKind::Reply => self.answer(frame.call, Ok(frame.body)),
-            FrameKind::Error => self.answer(frame.call, Err(remote_error(&frame))),
+            FrameKind::Reply => self.complete_call(frame.call, Ok(frame.body)),
+            FrameKind::Error => self.complete_call(frame.call, Err(remote_error(&frame))),
             FrameKind::StreamItem => self.item(frame.call, frame.body),
             FrameKind::StreamClose => self.update(frame.call, |open| open.inbound = None),
             FrameKind::StreamStop => self.update(frame.call, |open| {
@@ -272,23 +272,23 @@ impl futures::Stream for Outgoing {
 pub(crate) struct Waiting<'a> {
     link: &'a Link,
     call: u64,
-    answered: bool,
+    is_complete: bool,
 }
 
 impl Waiting<'_> {
     /// Disarms the guard after the response has arrived.
-    pub(crate) fn answered(mut self) {
-        self.answered = true;
+    pub(crate) fn complete(mut self) {
+        self.is_complete = true;
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        if self.answered {
+        if self.is_complete {
             return;
         }
-        let unanswered = lock(&self.link.calls).waiting.remove(&self.call).is_some();
-        if unanswered {
+        let was_pending = lock(&self.link.calls).waiting.remove(&self.call).is_some();
+        if was_pending {
             let cancel = frame(self.call, FrameKind::Cancel);
             let _ = self.link.outbox.push_small(cancel);
         }
@@ -351,11 +351,11 @@ mod tests {
     async fn only_abandoned_call_sends_a_cancel_frame() {
         let link = Link::new();
         let source = Source(Arc::clone(&link));
-        let (answer, waiting) = link.register_call(1).expect("registered");
+        let (response, waiting) = link.register_call(1).expect("registered");
         link.take(FrameKind::Reply, frame(1, FrameKind::Reply));
-        assert_eq!(answer.await, Ok(Ok(Bytes::new())));
-        waiting.answered();
-        let (_answer, waiting) = link.register_call(2).expect("registered");
+        assert_eq!(response.await, Ok(Ok(Bytes::new())));
+        waiting.complete();
+        let (_response, waiting) = link.register_call(2).expect("registered");
         drop(waiting);
         // A late response is dropped.
         link.take(FrameKind::Reply, frame(2, FrameKind::Reply));

@@ -274,7 +274,7 @@ impl Peer {
         let link = self.link(class, deadline).await?;
         let room = room(&link, class, bytes, deadline).await?;
         let call = link.next_call();
-        let (answer, waiting) = link.register_call(call)?;
+        let (response, waiting) = link.register_call(call)?;
         let frame = Frame {
             method,
             partition,
@@ -284,11 +284,11 @@ impl Peer {
         if link.outbox.push(room, frame).is_err() {
             return Err(CallError::Unreachable { sent: false });
         }
-        match timeout_at(deadline, answer).await {
-            Ok(answer) => {
-                waiting.answered();
+        match timeout_at(deadline, response).await {
+            Ok(response) => {
+                waiting.complete();
                 // Cannot fail: a link completes every pending call before it drops the senders.
-                answer.unwrap_or(Err(CallError::Unreachable { sent: true }))
+                response.unwrap_or(Err(CallError::Unreachable { sent: true }))
             }
             Err(_elapsed) => Err(CallError::TimedOut),
         }

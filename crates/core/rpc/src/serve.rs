@@ -139,22 +139,22 @@ impl Served {
                 code::TOO_LARGE,
                 "the RPC request body exceeds the size limit",
             );
-            return self.send(answer(call, Err(error))).await;
+            return self.send(response_frame(call, Err(error))).await;
         }
         let Some(permit) = self.permit().await else {
             let error = RemoteError::new(code::OVERLOADED, "too many RPC requests are in progress");
-            return self.send(answer(call, Err(error))).await;
+            return self.send(response_frame(call, Err(error))).await;
         };
-        let answered =
+        let handling =
             (self.handler).call(self.from, request.method, request.partition, request.body);
-        let mut answered = AssertUnwindSafe(answered).catch_unwind();
-        let polled = answered.poll_unpin(&mut Context::from_waker(Waker::noop()));
+        let mut handling = AssertUnwindSafe(handling).catch_unwind();
+        let polled = handling.poll_unpin(&mut Context::from_waker(Waker::noop()));
         if let Poll::Ready(result) = polled {
-            return self.send(answer(call, flatten(result))).await;
+            return self.send(response_frame(call, flatten(result))).await;
         }
         let (link, running) = (Arc::clone(&self.link), Arc::clone(&self.running));
         self.spawn(call, async move {
-            let reply = answer(call, flatten(answered.await));
+            let reply = response_frame(call, flatten(handling.await));
             running.lock().remove(&call);
             let _ = send(&link, reply).await;
             drop(permit);
@@ -245,7 +245,7 @@ fn flatten(
 }
 
 /// Builds the response frame of a call. An oversized response becomes an error.
-fn answer(call: u64, result: Result<Bytes, RemoteError>) -> Frame {
+fn response_frame(call: u64, result: Result<Bytes, RemoteError>) -> Frame {
     let error = match result {
         Ok(body) if body.len() <= BODY_BYTES_MAX => {
             return Frame {

@@ -46,7 +46,7 @@ impl Statements {
     }
 
     /// The policy as AWS returns it: the original `text`, except that `Statement` is always a list.
-    pub fn into_answered(self, text: &str) -> String {
+    pub fn into_response_text(self, text: &str) -> String {
         if self.was_single {
             self.into_text()
         } else {

@@ -18,7 +18,7 @@ use crate::delivery::{RouteMemory, Status, WriteWindow};
 use crate::encryption::{Encryption, KeyAccessError, KeyProblem, KeyUse};
 use crate::expressions::Expressions;
 use crate::failure::Failure;
-use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, CONNECTION_ANSWERS_BYTES_MAX};
+use crate::limits::{BODIES_BYTES_MAX, CONNECTION_RESPONSES_BYTES_MAX, RESPONSES_BYTES_MAX};
 use crate::options::Options;
 use crate::ports::Ports;
 use crate::quotas::Quotas;
@@ -42,7 +42,7 @@ impl Default for Process {
     fn default() -> Self {
         Self {
             bodies: memory(BODIES_BYTES_MAX),
-            responses: memory(ANSWERS_BYTES_MAX),
+            responses: memory(RESPONSES_BYTES_MAX),
             draining: watch::Sender::new(false),
         }
     }
@@ -247,7 +247,10 @@ impl Host {
         let (head, body) = request.into_parts();
         let mut route = Route::of(&apis, &head);
         let request = route.read(&apis, &head, &body)?;
-        let (request_id, budget) = (random::uuid().text(), memory(CONNECTION_ANSWERS_BYTES_MAX));
+        let (request_id, budget) = (
+            random::uuid().text(),
+            memory(CONNECTION_RESPONSES_BYTES_MAX),
+        );
         let cx = Context {
             host: self,
             caller,
@@ -256,7 +259,7 @@ impl Host {
             room: Room::new(
                 &budget,
                 &self.process.responses,
-                CONNECTION_ANSWERS_BYTES_MAX,
+                CONNECTION_RESPONSES_BYTES_MAX,
                 false,
             ),
         };

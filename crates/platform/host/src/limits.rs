@@ -28,10 +28,10 @@ pub const WAITING_BYTES_MAX: usize = 256 * 1024 * 1024;
 pub const SHARD_READS_MAX: usize = 24;
 
 /// Bytes of responses that clients have not read yet. Beyond this, responses wait.
-pub const ANSWERS_BYTES_MAX: usize = 256 * 1024 * 1024;
+pub const RESPONSES_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Bytes of unread responses for one connection: two of the largest size.
-pub const CONNECTION_ANSWERS_BYTES_MAX: usize = 32 * 1024 * 1024;
+pub const CONNECTION_RESPONSES_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// How long a request waits for memory before the caller is throttled.
 pub const ANSWER_ROOM_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -269,8 +269,8 @@ impl Identity {
             self.note_current(began);
             Ok(())
         };
-        let answered = tokio::time::timeout(LOOK_MAX, look).await;
-        answered.unwrap_or(Err(RouteError::Unavailable))
+        let result = tokio::time::timeout(LOOK_MAX, look).await;
+        result.unwrap_or(Err(RouteError::Unavailable))
     }
 
     fn note_current(&self, at: Instant) {
@@ -358,14 +358,14 @@ impl Identity {
     ) -> Result<T, E> {
         for _ in 0..CHANGE_ATTEMPTS_MAX {
             self.catch_up().await?;
-            let (answer, writes) = {
+            let (output, writes) = {
                 let values = CatalogValues(&self.broker);
                 let mut transaction = Transaction::new(&values, account, now_ms);
-                let answer = edit(&mut transaction)?;
-                (answer, transaction.into_writes())
+                let output = edit(&mut transaction)?;
+                (output, transaction.into_writes())
             };
             if self.write(writes).await? {
-                return Ok(answer);
+                return Ok(output);
             }
         }
         Err(IdentityError::from(RouteError::Overloaded).into())

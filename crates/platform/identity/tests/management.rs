@@ -73,12 +73,12 @@ impl Map {
         edit: impl FnOnce(&mut Transaction<'_>) -> Result<T, IdentityError>,
     ) -> Result<T, IdentityError> {
         let mut transaction = Transaction::new(self, AccountId::DEFAULT, 7);
-        let answer = edit(&mut transaction)?;
+        let output = edit(&mut transaction)?;
         assert!(
             self.write(transaction.into_writes()),
             "there is no concurrent writer"
         );
-        Ok(answer)
+        Ok(output)
     }
 
     fn read<T>(&self, read: impl FnOnce(&Transaction<'_>) -> T) -> T {

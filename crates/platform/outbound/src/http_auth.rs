@@ -14,7 +14,7 @@ pub(super) fn client_nonce() -> String {
 
 /// Returns the `Authorization` value for the endpoint's challenges, using basic authentication if there are none.
 /// Returns `None` if all challenges have unsupported schemes.
-pub(super) fn answer(
+pub(super) fn authorization_header(
     headers: &HeaderMap,
     user: (&str, &str),
     uri: &str,
@@ -152,8 +152,8 @@ mod tests {
         headers
     }
 
-    fn answered(values: &[&str]) -> Option<String> {
-        answer(
+    fn header_for(values: &[&str]) -> Option<String> {
+        authorization_header(
             &asked(values),
             ("Mufasa", "Circle of Life"),
             "/dir",
@@ -164,16 +164,16 @@ mod tests {
     #[test]
     fn basic_auth_is_used_for_basic_or_missing_challenge() {
         let expected = Some("Basic TXVmYXNhOkNpcmNsZSBvZiBMaWZl".to_owned());
-        assert_eq!(answered(&["Basic realm=\"x\""]), expected);
-        assert_eq!(answered(&["basic"]), expected);
-        assert_eq!(answered(&[]), expected);
-        assert_eq!(answered(&["Negotiate"]), None);
+        assert_eq!(header_for(&["Basic realm=\"x\""]), expected);
+        assert_eq!(header_for(&["basic"]), expected);
+        assert_eq!(header_for(&[]), expected);
+        assert_eq!(header_for(&["Negotiate"]), None);
     }
 
     /// The expected responses were computed by another implementation, Python's hashlib.
     #[test]
     fn digest_responses_match_reference() {
-        let md5 = answered(&[
+        let md5 = header_for(&[
             "Basic realm=\"x\"",
             "Digest realm=\"r, \\\"s\\\"\", qop=\"auth, auth-int\", nonce=\"n\", opaque=\"o\"",
         ]);
@@ -184,7 +184,7 @@ mod tests {
                 "Digest username=\"Mufasa\", realm=\"r, \\\"s\\\"\", nonce=\"n\", uri=\"/dir\", response=\"{response}\", qop=auth, nc=00000001, cnonce=\"0a4f113b\", opaque=\"o\""
             )
         );
-        let sha = answered(&["Digest realm=r, nonce=n, algorithm=SHA-256"]).unwrap();
+        let sha = header_for(&["Digest realm=r, nonce=n, algorithm=SHA-256"]).unwrap();
         assert!(
             sha.contains("algorithm=SHA-256") && !sha.contains("qop"),
             "{sha}"
@@ -192,11 +192,11 @@ mod tests {
         let response = "d5b9b13e79237eedff398c5339072117f938294c7603bbdb1bdede17dc6b5ed5";
         assert!(sha.contains(&format!("response=\"{response}\"")), "{sha}");
         assert_eq!(
-            answered(&["Digest realm=r, nonce=n, algorithm=MD5-sess"]),
+            header_for(&["Digest realm=r, nonce=n, algorithm=MD5-sess"]),
             None
         );
-        assert_eq!(answered(&["Digest realm=r, nonce=n, qop=auth-int"]), None);
-        assert_eq!(answered(&["Digest realm=r"]), None);
+        assert_eq!(header_for(&["Digest realm=r, nonce=n, qop=auth-int"]), None);
+        assert_eq!(header_for(&["Digest realm=r"]), None);
     }
 
     #[test]

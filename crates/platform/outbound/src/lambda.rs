@@ -7,9 +7,9 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use levada_types::{AccountId, boxed};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::client::{Answer, Call, Client, Endpoint, Version};
+use crate::client::{Call, CallResponse, Client, Endpoint, Version};
 use crate::guard::Origin;
-use crate::limits::{DETAIL_BYTES_MAX, FUNCTION_ANSWER_BYTES_MAX, FUNCTION_TIME_MAX};
+use crate::limits::{DETAIL_BYTES_MAX, FUNCTION_RESPONSE_BYTES_MAX, FUNCTION_TIME_MAX};
 use crate::report::Report;
 use crate::sockets::{Standing, on_behalf_of};
 
@@ -43,19 +43,19 @@ impl Invocation {
     /// # Errors
     /// A description of the failed invocation or the function's error.
     #[boxed]
-    pub async fn answer(&self, client: &Client, base: &Endpoint) -> Result<Bytes, String> {
+    pub async fn invoke_sync(&self, client: &Client, base: &Endpoint) -> Result<Bytes, String> {
         let endpoint = address(&self.function_arn, base).ok_or(NO_FUNCTION)?;
         let request = self.request(&endpoint, "RequestResponse", Standing::Healthy);
-        let called = client.call_within(request, FUNCTION_TIME_MAX, FUNCTION_ANSWER_BYTES_MAX);
-        let answer = on_behalf_of(self.account(), called)
+        let called = client.call_within(request, FUNCTION_TIME_MAX, FUNCTION_RESPONSE_BYTES_MAX);
+        let response = on_behalf_of(self.account(), called)
             .await
             .map_err(|error| error.to_string())?;
-        let has_failed = answer.headers.contains_key("x-amz-function-error");
-        if answer.status.is_success() && !has_failed {
-            return Ok(answer.body);
+        let has_failed = response.headers.contains_key("x-amz-function-error");
+        if response.status.is_success() && !has_failed {
+            return Ok(response.body);
         }
-        let said: String = answer.text().chars().take(DETAIL_BYTES_MAX).collect();
-        Err(format!("{}: {said}", answer.status))
+        let said: String = response.text().chars().take(DETAIL_BYTES_MAX).collect();
+        Err(format!("{}: {said}", response.status))
     }
 
     /// The function's owner, whose sockets an invocation uses.
@@ -101,10 +101,10 @@ fn address(arn: &str, base: &Endpoint) -> Option<Endpoint> {
 
 /// Classifies a response. A function that is being created or updated returns 409 (`ResourceConflictException`,
 /// `SnapStartNotReadyException`), which is retryable.
-fn report(answer: Answer) -> Report {
-    let report = answer.report();
-    if answer.status == StatusCode::CONFLICT {
-        return Report::retry(report.status, report.detail).with_wait(answer.retry_after());
+fn report(response: CallResponse) -> Report {
+    let report = response.report();
+    if response.status == StatusCode::CONFLICT {
+        return Report::retry(report.status, report.detail).with_wait(response.retry_after());
     }
     report
 }

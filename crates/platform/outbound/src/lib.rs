@@ -21,7 +21,7 @@ mod report;
 mod sockets;
 
 pub use self::client::{
-    Answer, BadUrl, Call, CallError, Client, ClientSettings, ConnectError, Endpoint, Roots,
+    BadUrl, Call, CallError, CallResponse, Client, ClientSettings, ConnectError, Endpoint, Roots,
     TlsSettingsError, Transport, Version,
 };
 pub use self::fair::{FairPermit, FairSemaphore};

@@ -11,20 +11,20 @@ pub const ADDRESS_HEAD_START: Duration = Duration::from_millis(250);
 /// Ping interval of an HTTP/2 connection, whether active or idle.
 pub const PING_EVERY: Duration = Duration::from_secs(60);
 /// Timeout of a ping. Pings usually close a dead connection before a request needs it.
-pub const PING_ANSWER_MAX: Duration = Duration::from_secs(10);
+pub const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// If a pooled connection ends this soon after a request was written to it, the server had most likely closed it before
 /// the request arrived.
 pub const CROSSING_TIME_MAX: Duration = Duration::from_secs(1);
 /// Maximum `Retry-After` that is honored: the longest delay that a delivery policy can have.
 pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 /// Maximum number of response bytes to read. The connection of a longer response is closed.
-pub const ANSWER_BYTES_MAX: usize = 64 * 1024;
+pub const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 /// Timeout of a synchronous function invocation. The same as for Firehose record transformation on AWS.
 pub const FUNCTION_TIME_MAX: Duration = Duration::from_secs(300);
 /// Maximum size of the request and of the response of a synchronous invocation.
-pub const FUNCTION_ANSWER_BYTES_MAX: usize = 6 * 1024 * 1024;
+pub const FUNCTION_RESPONSE_BYTES_MAX: usize = 6 * 1024 * 1024;
 /// Maximum number of response headers. hyper limits their total size to less than 512 KiB.
-pub const ANSWER_HEADERS_MAX: usize = 64;
+pub const RESPONSE_HEADERS_MAX: usize = 64;
 /// Maximum bytes of a response or an error that are retained for display.
 pub const DETAIL_BYTES_MAX: usize = 512;
 

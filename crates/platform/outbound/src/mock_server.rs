@@ -75,7 +75,7 @@ pub(crate) struct StandIn {
     _task: AbortOnDropHandle<()>,
 }
 
-type Answer = Arc<dyn Fn(&Seen) -> Reply + Send + Sync>;
+type Handler = Arc<dyn Fn(&Seen) -> Reply + Send + Sync>;
 
 /// The server's HTTP version.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -85,28 +85,28 @@ pub(crate) enum Speaks {
 }
 
 impl StandIn {
-    pub(crate) async fn plain(answer: impl Fn(&Seen) -> Reply + Send + Sync + 'static) -> Self {
-        Self::start(Speaks::Http1, None, Arc::new(answer)).await
+    pub(crate) async fn plain(handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static) -> Self {
+        Self::start(Speaks::Http1, None, Arc::new(handler)).await
     }
 
     /// HTTP/2 without TLS, and without negotiation.
     pub(crate) async fn plain_http2(
-        answer: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
     ) -> Self {
-        Self::start(Speaks::Http2, None, Arc::new(answer)).await
+        Self::start(Speaks::Http2, None, Arc::new(handler)).await
     }
 
     pub(crate) async fn tls(
         speaks: Speaks,
         identity: &Identity,
         client_root: Option<&CertificateDer<'static>>,
-        answer: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&Seen) -> Reply + Send + Sync + 'static,
     ) -> Self {
         let acceptor = identity.acceptor(speaks, client_root);
-        Self::start(speaks, Some(acceptor), Arc::new(answer)).await
+        Self::start(speaks, Some(acceptor), Arc::new(handler)).await
     }
 
-    async fn start(speaks: Speaks, tls: Option<TlsAcceptor>, answer: Answer) -> Self {
+    async fn start(speaks: Speaks, tls: Option<TlsAcceptor>, handler: Handler) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let seen = Arc::new(Mutex::new(Vec::new()));
@@ -117,14 +117,15 @@ impl StandIn {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
                 let connection = 1 + count.fetch_add(1, Ordering::SeqCst);
-                let (answer, seen, tls) = (Arc::clone(&answer), Arc::clone(&seen_too), tls.clone());
+                let (handler, seen, tls) =
+                    (Arc::clone(&handler), Arc::clone(&seen_too), tls.clone());
                 serving.spawn(async move {
                     match tls {
-                        None => serve(speaks, connection, stream, seen, answer).await,
+                        None => serve(speaks, connection, stream, seen, handler).await,
                         Some(tls) => {
                             // A client that does not trust the certificate disconnects here.
                             if let Ok(stream) = tls.accept(stream).await {
-                                serve(speaks, connection, stream, seen, answer).await;
+                                serve(speaks, connection, stream, seen, handler).await;
                             }
                         }
                     }
@@ -162,11 +163,11 @@ async fn serve(
     connection: usize,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     seen: Arc<Mutex<Vec<Seen>>>,
-    answer: Answer,
+    handler: Handler,
 ) {
     let service = service_fn(move |request| {
-        let (seen, answer) = (Arc::clone(&seen), Arc::clone(&answer));
-        async move { Ok::<_, Infallible>(respond(connection, request, &seen, &answer).await) }
+        let (seen, handler) = (Arc::clone(&seen), Arc::clone(&handler));
+        async move { Ok::<_, Infallible>(respond(connection, request, &seen, &handler).await) }
     });
     let io = TokioIo::new(stream);
     // The result does not matter: clients may disconnect in any way.
@@ -186,7 +187,7 @@ async fn respond(
     connection: usize,
     request: Request<Incoming>,
     seen: &Mutex<Vec<Seen>>,
-    answer: &Answer,
+    handler: &Handler,
 ) -> Response<Outflow> {
     let (parts, body) = request.into_parts();
     let Ok(body) = body.collect().await else {
@@ -200,7 +201,7 @@ async fn respond(
         body: body.to_bytes(),
     };
     seen.lock().unwrap().push(request.clone());
-    match answer(&request) {
+    match handler(&request) {
         Reply::Hang => std::future::pending().await,
         Reply::Endless => Response::new(Outflow::Endless),
         Reply::Stalled => Response::new(Outflow::Stalled(Some(Bytes::from_static(b"x")))),

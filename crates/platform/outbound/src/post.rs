@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use levada_types::boxed;
 
-use crate::client::{Answer, Call, CallError, Client, Endpoint, Version};
+use crate::client::{Call, CallError, CallResponse, Client, Endpoint, Version};
 use crate::guard::Origin;
 use crate::http_auth;
 use crate::report::Report;
@@ -30,7 +30,7 @@ impl HttpPost {
             .map_or_else(Report::from, |response| response.report())
     }
 
-    async fn exchange(self, client: &Client, body: Bytes) -> Result<Answer, CallError> {
+    async fn exchange(self, client: &Client, body: Bytes) -> Result<CallResponse, CallError> {
         let Self {
             ref endpoint,
             headers,
@@ -50,7 +50,7 @@ impl HttpPost {
         let (StatusCode::UNAUTHORIZED, Some(user)) = (response.status, endpoint.user()) else {
             return Ok(response);
         };
-        let Some(credentials) = http_auth::answer(
+        let Some(credentials) = http_auth::authorization_header(
             &response.headers,
             user,
             endpoint.path_and_query(),

@@ -9,11 +9,11 @@ use levada_host::admin::AdminResult;
 use serde_json::{Value, json};
 
 /// The future of an admin operation.
-pub type Operation = Pin<Box<dyn Future<Output = AdminAnswer> + Send>>;
+pub type Operation = Pin<Box<dyn Future<Output = AdminResponse> + Send>>;
 
 /// The response to an admin operation.
 #[derive(Debug)]
-pub struct AdminAnswer {
+pub struct AdminResponse {
     /// The HTTP status.
     pub status: u16,
     /// The body's media type.
@@ -22,7 +22,7 @@ pub struct AdminAnswer {
     pub body: Bytes,
 }
 
-impl AdminAnswer {
+impl AdminResponse {
     /// A JSON response.
     pub fn json(status: u16, document: &Value) -> Self {
         Self {
@@ -46,7 +46,7 @@ impl AdminAnswer {
     }
 }
 
-impl From<AdminResult> for AdminAnswer {
+impl From<AdminResult> for AdminResponse {
     fn from(result: AdminResult) -> Self {
         match result {
             Ok(document) => Self::json(200, &document),

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use levada_identity::AuthMode;
 use levada_wire::AwsError;
 
-use crate::admin::AdminAnswer;
+use crate::admin::AdminResponse;
 use crate::admin_scope;
 use crate::front::Gateway;
 use crate::options::{AdminCallers, GatewayOptions};
@@ -78,7 +78,7 @@ pub(crate) async fn operator(
     }
     // The node can finish starting between this check and the operation, which would then run without authorization.
     if gateway.identity().is_err() && !WITHOUT_MAJORITY.contains(&name) {
-        return Err(answered(AdminAnswer::no_cluster_yet()));
+        return Err(to_http_response(AdminResponse::no_cluster_yet()));
     }
     if must_wait_for_mode(gateway, name) {
         gateway.started().await;
@@ -190,7 +190,7 @@ pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Opt
             Some(rejection) => response::closing(rejection),
             None => match operator(gateway, source, head, &Bytes::new(), name).await {
                 Err(rejection) => rejection,
-                Ok(_) => answered(gateway.operate(name, None, question).await),
+                Ok(_) => to_http_response(gateway.operate(name, None, question).await),
             },
         },
     )
@@ -218,9 +218,9 @@ async fn may_not_read(gateway: &Gateway, source: Source, head: &Parts) -> Option
 }
 
 /// Converts an operation's response to HTTP.
-pub(crate) fn answered(answer: AdminAnswer) -> HttpResponse {
-    let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    response::page(status, answer.content_type, answer.body)
+pub(crate) fn to_http_response(response: AdminResponse) -> HttpResponse {
+    let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    response::page(status, response.content_type, response.body)
 }
 
 /// The operation that a GET stands for, and its body.

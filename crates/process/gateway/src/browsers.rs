@@ -173,8 +173,8 @@ impl Browsers {
             );
             return Some(response::page(StatusCode::FORBIDDEN, response::TEXT, why));
         }
-        let mut answer = response::page(StatusCode::NO_CONTENT, response::TEXT, "");
-        let headers = answer.headers_mut();
+        let mut response = response::page(StatusCode::NO_CONTENT, response::TEXT, "");
+        let headers = response.headers_mut();
         headers.remove(header::CONTENT_TYPE);
         for (name, value) in [
             (
@@ -192,7 +192,7 @@ impl Browsers {
         if head.headers.contains_key(ASKS_PRIVATE_NETWORK) {
             headers.insert(ALLOW_PRIVATE_NETWORK, HeaderValue::from_static("true"));
         }
-        Some(answer)
+        Some(response)
     }
 }
 
@@ -229,8 +229,8 @@ pub(crate) fn came_by_tls(head: &Parts) -> bool {
 }
 
 /// Adds the CORS headers that let a page of `origin` read the response.
-pub(crate) fn show(answer: &mut HttpResponse, origin: HeaderValue) {
-    let headers = answer.headers_mut();
+pub(crate) fn show(response: &mut HttpResponse, origin: HeaderValue) {
+    let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(
         header::ACCESS_CONTROL_EXPOSE_HEADERS,
@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     /// Whether a request with this method, URL and headers is allowed.
-    fn answered(method: &str, address: &str, headers: &[(&str, &str)]) -> bool {
+    fn is_allowed(method: &str, address: &str, headers: &[(&str, &str)]) -> bool {
         let own: Vec<Origin> = vec!["https://App.example.com:443/".parse().unwrap()];
         let browsers = Browsers::new(&own, Some("https://queues.example.com"));
         let (scheme, rest) = address.split_once("://").unwrap();
@@ -299,11 +299,11 @@ mod tests {
         ] {
             for scheme in ["http", "https"] {
                 let address = format!("{scheme}://{host}/?Action=SendMessage");
-                assert!(answered("POST", &address, &[]), "{address}");
+                assert!(is_allowed("POST", &address, &[]), "{address}");
                 // The headers that the Swift and Node.js clients send.
-                assert!(answered("POST", &address, &[PERSON]), "{address}");
+                assert!(is_allowed("POST", &address, &[PERSON]), "{address}");
                 let node = [("accept-language", "*"), ("sec-fetch-mode", "cors")];
-                assert!(answered("GET", &address, &node), "{address}");
+                assert!(is_allowed("GET", &address, &node), "{address}");
             }
         }
     }
@@ -313,21 +313,21 @@ mod tests {
         let page = ("origin", "https://evil.example");
         for host in ["127.0.0.1:4566", "localhost:4566", "levada:4566"] {
             let address = format!("http://{host}/");
-            assert!(!answered("POST", &address, &[page]));
-            assert!(!answered("POST", &address, &[page, CROSS]));
-            assert!(!answered("POST", &address, &[("origin", "null"), CROSS]));
+            assert!(!is_allowed("POST", &address, &[page]));
+            assert!(!is_allowed("POST", &address, &[page, CROSS]));
+            assert!(!is_allowed("POST", &address, &[("origin", "null"), CROSS]));
             let picture = format!("http://{host}/?Action=PurgeQueue&QueueUrl=q");
-            assert!(!answered("GET", &picture, &[PERSON, CROSS]));
-            assert!(!answered("GET", &picture, &[PERSON]));
-            assert!(!answered("GET", &picture, &[("accept-language", "*")]));
+            assert!(!is_allowed("GET", &picture, &[PERSON, CROSS]));
+            assert!(!is_allowed("GET", &picture, &[PERSON]));
+            assert!(!is_allowed("GET", &picture, &[("accept-language", "*")]));
             let signed = ("authorization", "AWS4-HMAC-SHA256");
             assert!(
-                answered("GET", &picture, &[PERSON, signed]),
+                is_allowed("GET", &picture, &[PERSON, signed]),
                 "a non-browser client"
             );
             let status = format!("http://{host}/_levada/status");
             let fetch = ("sec-fetch-mode", "cors");
-            assert!(!answered("GET", &status, &[PERSON, CROSS, fetch]));
+            assert!(!is_allowed("GET", &status, &[PERSON, CROSS, fetch]));
         }
     }
 
@@ -335,38 +335,38 @@ mod tests {
     fn dns_rebinding_requests_are_rejected() {
         let own = ("origin", "http://evil.example:4566");
         let address = "http://evil.example:4566/";
-        assert!(!answered("POST", address, &[own, PERSON]));
-        assert!(!answered("POST", address, &[own, SAME]));
-        assert!(!answered(
+        assert!(!is_allowed("POST", address, &[own, PERSON]));
+        assert!(!is_allowed("POST", address, &[own, SAME]));
+        assert!(!is_allowed(
             "GET",
             "http://evil.example:4566/_levada/status",
             &[PERSON]
         ));
         let query = "http://evil.example:4566/?Action=ListQueues";
-        assert!(!answered("GET", query, &[PERSON]));
-        assert!(!answered("GET", query, &[SAME]));
+        assert!(!is_allowed("GET", query, &[PERSON]));
+        assert!(!is_allowed("GET", query, &[SAME]));
         let disguised = [
             ("accept-language", "*"),
             ("user-agent", "node"),
             ("x-forwarded-proto", "https"),
             ("authorization", "AWS4-HMAC-SHA256"),
         ];
-        assert!(!answered("GET", query, &disguised));
+        assert!(!is_allowed("GET", query, &disguised));
     }
 
     #[test]
     fn direct_navigation_and_trusted_pages_are_allowed() {
         let none = ("sec-fetch-site", "none");
         let list = "http://localhost:4566/?Action=ListQueues";
-        assert!(answered("GET", list, &[PERSON, none]));
-        assert!(answered(
+        assert!(is_allowed("GET", list, &[PERSON, none]));
+        assert!(is_allowed(
             "GET",
             "http://levada:4566/?Action=ListQueues",
             &[PERSON]
         ));
-        assert!(answered("GET", "http://10.0.0.1:4566/metrics", &[PERSON]));
+        assert!(is_allowed("GET", "http://10.0.0.1:4566/metrics", &[PERSON]));
         let visit = ("sec-fetch-mode", "navigate");
-        assert!(answered(
+        assert!(is_allowed(
             "GET",
             "http://localhost:4566/metrics",
             &[PERSON, CROSS, visit]
@@ -374,29 +374,29 @@ mod tests {
         // Pages behind the same proxy, of a development server, and of this machine.
         let app = ("origin", "https://shop.example");
         let proxied = ("x-forwarded-proto", "https");
-        assert!(answered(
+        assert!(is_allowed(
             "POST",
             "http://shop.example/",
             &[app, SAME, proxied]
         ));
-        assert!(answered("POST", "https://shop.example/", &[app]));
+        assert!(is_allowed("POST", "https://shop.example/", &[app]));
         let development = ("origin", "http://localhost:5173");
-        assert!(answered(
+        assert!(is_allowed(
             "POST",
             "http://levada:4566/",
             &[development, SAME]
         ));
-        assert!(answered("POST", "http://127.0.0.1:4566/", &[development]));
+        assert!(is_allowed("POST", "http://127.0.0.1:4566/", &[development]));
         // Links in emails, and configured origins.
         let link = "http://queues.corp.example/?Action=ConfirmSubscription&Token=t";
-        assert!(answered("GET", link, &[PERSON]));
-        assert!(answered("GET", link, &[PERSON, CROSS]));
-        assert!(answered(
+        assert!(is_allowed("GET", link, &[PERSON]));
+        assert!(is_allowed("GET", link, &[PERSON, CROSS]));
+        assert!(is_allowed(
             "POST",
             "http://localhost:4566/",
             &[("origin", "https://app.example.com"), CROSS]
         ));
-        assert!(answered(
+        assert!(is_allowed(
             "GET",
             "http://queues.example.com/metrics",
             &[PERSON]

@@ -13,7 +13,7 @@ use std::task::Waker;
 use tokio::task::AbortHandle;
 
 use crate::limits::{
-    CONNECTION_ANSWERS_BYTES_MAX, CONNECTION_BODIES_BYTES_MAX, FIRST_BYTE_SECS_MAX,
+    CONNECTION_BODIES_BYTES_MAX, CONNECTION_RESPONSES_BYTES_MAX, FIRST_BYTE_SECS_MAX,
     HEAD_READ_SECS_MAX, IDLE_SECS_MAX, WRITE_STALL_SECS_MAX, connections_per_address,
 };
 use crate::slots::payer;
@@ -41,7 +41,7 @@ pub(crate) struct Connection {
     /// No byte has arrived yet.
     is_silent: AtomicBool,
     bodies: Memory,
-    answers: Memory,
+    responses: Memory,
     /// Counts the connection against the account of its latest API call.
     pub(crate) quota_permit: Mutex<Option<ConnectionPermit>>,
     is_over_quota: AtomicBool,
@@ -84,7 +84,7 @@ impl Connection {
             stalled_since: AtomicU32::new(NOT_STALLED),
             is_silent: AtomicBool::new(true),
             bodies: memory(CONNECTION_BODIES_BYTES_MAX),
-            answers: memory(CONNECTION_ANSWERS_BYTES_MAX),
+            responses: memory(CONNECTION_RESPONSES_BYTES_MAX),
             quota_permit: Mutex::new(None),
             tls_version: OnceLock::new(),
             is_over_quota: AtomicBool::new(false),
@@ -104,7 +104,12 @@ impl Connection {
 
     /// The memory budget for a response, which also counts against that of the process.
     pub(crate) const fn answer_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
-        Room::new(&self.answers, process, CONNECTION_ANSWERS_BYTES_MAX, is_h2)
+        Room::new(
+            &self.responses,
+            process,
+            CONNECTION_RESPONSES_BYTES_MAX,
+            is_h2,
+        )
     }
 
     /// Records whether the latest API call exceeded the connection quota. If so, the connection is closed when idle.

@@ -38,7 +38,7 @@ pub(crate) async fn handle(
         .then(|| gateway.browsers.named(&head.headers))
         .flatten();
     let mut response = match (!is_public)
-        .then(|| gateway.answer_to_head(&head, terms, is_s3))
+        .then(|| gateway.handle_by_head(&head, terms, is_s3))
         .flatten()
     {
         Some(response) => response,
@@ -68,7 +68,7 @@ async fn dispatch(
 ) -> HttpResponse {
     if !is_s3 && console::is_for(head.uri.path()) {
         let connection = (connection, is_h2);
-        return Box::pin(console::answer(gateway, connection, peer, &head, body)).await;
+        return Box::pin(console::handle(gateway, connection, peer, &head, body)).await;
     }
     let client = Client {
         connection,
@@ -175,7 +175,7 @@ async fn operate(
                 Box::pin(audit.operated(name, operation, (head, &body), source.0.ip(), denied))
                     .await;
             }
-            affinity::with_node_id(gateway, admin_access::answered(response))
+            affinity::with_node_id(gateway, admin_access::to_http_response(response))
         }
     }
 }

@@ -10,7 +10,7 @@ use levada_identity::Identity;
 use levada_wire::Api;
 use tokio::sync::{SetOnce, mpsc};
 
-use crate::admin::{Admin, AdminAnswer};
+use crate::admin::{Admin, AdminResponse};
 use crate::audit::Audit;
 use crate::browsers::Browsers;
 use crate::console::Console;
@@ -142,7 +142,7 @@ impl Gateway {
         name: &str,
         caller: Option<&Caller>,
         body: Bytes,
-    ) -> AdminAnswer {
+    ) -> AdminResponse {
         match self.host() {
             Ok(host) if host.admin_operation(name).is_some() => {
                 host.admin(name, caller, &body).await.into()

@@ -32,10 +32,10 @@ mod tls;
 mod watched_io;
 mod welcome;
 
-pub use admin::{Admin, AdminAnswer, Operation};
+pub use admin::{Admin, AdminResponse, Operation};
 pub use admin_access::{BACKUP_TOKEN, OPERATOR_TOKEN};
 pub use browsers::{NotAnOrigin, Origin};
-pub use console::{Console, ConsoleAnswer, ConsoleError, Desk, Visit, Visitor};
+pub use console::{Console, ConsoleError, ConsoleResponse, Desk, Visit, Visitor};
 pub use front::Gateway;
 pub use levada_identity::{AuthMode, ModeSetting, RootKey};
 pub use listener::{Listening, bind, listen, serve_stream};

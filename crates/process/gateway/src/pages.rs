@@ -17,7 +17,7 @@ use levada_host::web::response::{self, HttpResponse, TEXT};
 
 impl Gateway {
     /// Returns the response to a request whose body need not be read.
-    pub(crate) fn answer_to_head(
+    pub(crate) fn handle_by_head(
         &self,
         head: &Parts,
         terms: Terms,
@@ -36,8 +36,8 @@ impl Gateway {
         if health.is_some() {
             return health;
         }
-        if let Some(answer) = self.browsers.preflight(head) {
-            return Some(answer);
+        if let Some(response) = self.browsers.preflight(head) {
+            return Some(response);
         }
         if is_reading && welcome::is_wanted(head) {
             let ready = self.admin.ready();

@@ -59,8 +59,8 @@ pub(crate) fn page(
         .replace("{state}", state)
         .replace("{told}", &escaped(&told))
         .replace("{endpoint}", &escaped(&endpoint));
-    let mut answer = response::page(StatusCode::OK, "text/html; charset=utf-8", html);
-    let headers = answer.headers_mut();
+    let mut response = response::page(StatusCode::OK, "text/html; charset=utf-8", html);
+    let headers = response.headers_mut();
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -68,7 +68,7 @@ pub(crate) fn page(
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    answer
+    response
 }
 
 fn escaped(text: &str) -> String {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_admin_model::auth::{Issuer, Mode, RootKey};
 use levada_broker::Broker;
-use levada_gateway::{AdminAnswer, AuthMode, Gateway, ModeSetting, Operation};
+use levada_gateway::{AdminResponse, AuthMode, Gateway, ModeSetting, Operation};
 use levada_host::Host;
 use levada_identity::{Identity, IdentityError, Transaction, provider_arn};
 use levada_types::AccountId;
@@ -145,13 +145,13 @@ pub(crate) fn operate(
     let name = name.to_owned();
     Box::pin(async move {
         let Some(broker) = broker else {
-            return AdminAnswer::no_cluster_yet();
+            return AdminResponse::no_cluster_yet();
         };
         let now_ms = broker.now_ms();
         let identity = Identity::new(broker, ModeSetting::default(), None, account);
         match run(&identity, account, &name, &body, now_ms).await {
-            Ok(document) => AdminAnswer::json(200, &document),
-            Err(why) => AdminAnswer::failed(400, &why),
+            Ok(document) => AdminResponse::json(200, &document),
+            Err(why) => AdminResponse::failed(400, &why),
         }
     })
 }

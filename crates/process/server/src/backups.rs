@@ -4,7 +4,7 @@ use levada_admin_model::report::LastBackup;
 use levada_cluster::backup::incremental::Started;
 use levada_cluster::master::{MasterKeyError, MasterKeys};
 use levada_cluster::{OperationError, Operator};
-use levada_gateway::AdminAnswer;
+use levada_gateway::AdminResponse;
 use levada_host::prometheus::Page;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -15,12 +15,12 @@ pub(crate) async fn operate(
     master_keys: Option<&MasterKeys>,
     name: &str,
     body: &[u8],
-) -> Result<Option<AdminAnswer>, OperationError> {
+) -> Result<Option<AdminResponse>, OperationError> {
     let mut document = json!({});
     match name {
         "backup/start" => document = json!(start(operator, master_keys).await?),
         "backup/fetch" => {
-            return Ok(Some(AdminAnswer {
+            return Ok(Some(AdminResponse {
                 status: 200,
                 content_type: "application/octet-stream",
                 body: operator.backup_fetch(parse(name, body)?).await?,
@@ -32,7 +32,7 @@ pub(crate) async fn operate(
         "backup/forget" => operator.forget_backups().await?,
         _ => return Ok(None),
     }
-    Ok(Some(AdminAnswer::json(200, &document)))
+    Ok(Some(AdminResponse::json(200, &document)))
 }
 
 fn parse<T: DeserializeOwned>(name: &str, body: &[u8]) -> Result<T, OperationError> {

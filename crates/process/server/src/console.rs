@@ -3,8 +3,10 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use levada_console::{Answering, ApiRequest, Documents, PageError, Request, Scope, Sending, Who};
-use levada_gateway::{ConsoleAnswer, ConsoleError, Desk, Visit, Visitor};
+use levada_console::{
+    ApiRequest, DocumentFuture, Documents, PageError, Request, ResponseFuture, Scope, Who,
+};
+use levada_gateway::{ConsoleError, ConsoleResponse, Desk, Visit, Visitor};
 use serde_json::Value;
 
 /// The console of this node.
@@ -18,11 +20,11 @@ impl Console {
 }
 
 impl levada_gateway::Console for Console {
-    fn answer<'a>(
+    fn handle<'a>(
         &'a self,
         visit: Visit,
         desk: Desk<'a>,
-    ) -> Pin<Box<dyn Future<Output = ConsoleAnswer> + Send + 'a>> {
+    ) -> Pin<Box<dyn Future<Output = ConsoleResponse> + Send + 'a>> {
         Box::pin(async move {
             let request = Request {
                 now_ms: visit.now_ms,
@@ -41,13 +43,13 @@ impl levada_gateway::Console for Console {
                 },
                 endpoint: visit.endpoint,
             };
-            let answer = self.0.answer(&request, &Asked(desk)).await;
-            ConsoleAnswer {
-                status: answer.status,
-                content_type: answer.content_type,
-                body: answer.body,
-                location: answer.location,
-                is_constant: answer.is_constant,
+            let response = self.0.handle(&request, &Asked(desk)).await;
+            ConsoleResponse {
+                status: response.status,
+                content_type: response.content_type,
+                body: response.body,
+                location: response.location,
+                is_constant: response.is_constant,
             }
         })
     }
@@ -57,11 +59,11 @@ impl levada_gateway::Console for Console {
 struct Asked<'d>(Desk<'d>);
 
 impl Documents for Asked<'_> {
-    fn ask<'a>(&'a self, view: &'a str, question: Value) -> Answering<'a> {
+    fn ask<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {
         Box::pin(async move { self.0.ask(view, &question).await.map_err(to_console_error) })
     }
 
-    fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> Sending<'a> {
+    fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> ResponseFuture<'a> {
         Box::pin(async move {
             self.0
                 .send(scope.account, scope.region.clone(), request)
@@ -70,7 +72,7 @@ impl Documents for Asked<'_> {
         })
     }
 
-    fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> Answering<'a> {
+    fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> DocumentFuture<'a> {
         Box::pin(async move {
             let location = (scope.account, scope.region.clone());
             self.0

@@ -7,7 +7,7 @@ use levada_admin_model::{backup, cluster, report};
 use levada_cluster::backup::Seen;
 use levada_cluster::master::MasterKeys;
 use levada_cluster::{ClusterReport, NodeReport, OperationError, Operator, PartitionReport};
-use levada_gateway::{AdminAnswer, Operation};
+use levada_gateway::{AdminResponse, Operation};
 use levada_node::ClusterStatus;
 use levada_types::PartitionId;
 use serde::Deserialize;
@@ -44,17 +44,20 @@ pub(crate) fn operate(
     let name = name.to_owned();
     Box::pin(async move {
         let Some((operator, status)) = node else {
-            return AdminAnswer::no_cluster_yet();
+            return AdminResponse::no_cluster_yet();
         };
         match backups::operate(&operator, master_keys.as_ref(), &name, &body).await {
             Ok(Some(response)) => return response,
             Ok(None) => {}
-            Err(e) => return AdminAnswer::failed(status_of(&e), &e.to_string()),
+            Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
         }
         let mut request = match serde_json::from_slice::<Request>(&body) {
             Ok(request) => request,
             Err(e) => {
-                return AdminAnswer::failed(400, &format!("invalid request body for {name}: {e}"));
+                return AdminResponse::failed(
+                    400,
+                    &format!("invalid request body for {name}: {e}"),
+                );
             }
         };
         if name == "backup/read" {
@@ -76,9 +79,11 @@ pub(crate) fn operate(
             outcome = run(&operator, &status, &name, &request).await;
         }
         match outcome {
-            Some(Ok(document)) => AdminAnswer::json(200, &document),
-            Some(Err(e)) => AdminAnswer::failed(status_of(&e), &names.replace_ids(&e.to_string())),
-            None => AdminAnswer::failed(404, &format!("unknown admin operation {name}")),
+            Some(Ok(document)) => AdminResponse::json(200, &document),
+            Some(Err(e)) => {
+                AdminResponse::failed(status_of(&e), &names.replace_ids(&e.to_string()))
+            }
+            None => AdminResponse::failed(404, &format!("unknown admin operation {name}")),
         }
     })
 }
@@ -88,10 +93,10 @@ async fn begin_backup(
     status: &ClusterStatus,
     master_keys: Option<MasterKeys>,
     with_cut: bool,
-) -> AdminAnswer {
+) -> AdminResponse {
     let partitions = match operator.backup_begin().await {
         Ok(partitions) => partitions.into_iter(),
-        Err(e) => return AdminAnswer::failed(status_of(&e), &e.to_string()),
+        Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
     };
     let mut begin = backup::Begin {
         cluster: format!("{:016x}", status.cluster),
@@ -102,7 +107,7 @@ async fn begin_backup(
     if let Some(keys) = master_keys {
         match backup_key(keys).await {
             Ok(key) => begin.encryption = Some(key),
-            Err(why) => return AdminAnswer::failed(503, &why),
+            Err(why) => return AdminResponse::failed(503, &why),
         }
     }
     let taken = match with_cut {
@@ -110,8 +115,8 @@ async fn begin_backup(
         false => operator.backup_implicit_cut().await,
     };
     match taken {
-        Ok(()) => AdminAnswer::json(200, &json!(begin)),
-        Err(e) => AdminAnswer::failed(status_of(&e), &e.to_string()),
+        Ok(()) => AdminResponse::json(200, &json!(begin)),
+        Err(e) => AdminResponse::failed(status_of(&e), &e.to_string()),
     }
 }
 
@@ -217,19 +222,19 @@ async fn run(
 }
 
 /// Returns a chunk of a backup as raw bytes.
-async fn read(operator: &Operator, request: &Request) -> AdminAnswer {
+async fn read(operator: &Operator, request: &Request) -> AdminResponse {
     let chunk = operator.backup_read(
         request.session.unwrap_or(0),
         request.rows_from.unwrap_or(0),
         request.blocks_from.unwrap_or(0),
     );
     match chunk.await {
-        Ok(chunk) => AdminAnswer {
+        Ok(chunk) => AdminResponse {
             status: 200,
             content_type: "application/octet-stream",
             body: chunk.0,
         },
-        Err(e) => AdminAnswer::failed(status_of(&e), &e.to_string()),
+        Err(e) => AdminResponse::failed(status_of(&e), &e.to_string()),
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use levada_admin_model::status::{Readiness, Status};
 use levada_cluster::master::MasterKeys;
-use levada_gateway::{Admin, AdminAnswer, AuthMode, Operation, RequestMetrics};
+use levada_gateway::{Admin, AdminResponse, AuthMode, Operation, RequestMetrics};
 use levada_host::Host;
 use levada_node::{Node, StartPhase};
 use levada_types::AccountId;
@@ -203,14 +203,14 @@ impl Admin for Pages {
             let outbox = Box::pin(async move {
                 match host {
                     Some(host) => host.admin("outbox/list", None, b"{}").await.into(),
-                    None => AdminAnswer::no_cluster_yet(),
+                    None => AdminResponse::no_cluster_yet(),
                 }
             });
             let host = self.host().filter(|host| host.quotas.is_enabled()).cloned();
             let quotas = Box::pin(async move {
                 match host {
                     Some(host) => host.admin("quotas/list", None, b"{}").await.into(),
-                    None => AdminAnswer::json(200, &json!({})),
+                    None => AdminResponse::json(200, &json!({})),
                 }
             });
             let report = self.operate("report", Bytes::from_static(b"{}"));

@@ -294,10 +294,10 @@ mod tests {
                 .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
                 .await
                 .unwrap();
-            let mut answer = Vec::new();
+            let mut response = Vec::new();
             tokio::select! {
                 accepted = incoming.next() => assert!(is_let_in && accepted.unwrap().is_ok()),
-                _ = client.read_to_end(&mut answer) => assert!(!is_let_in),
+                _ = client.read_to_end(&mut response) => assert!(!is_let_in),
             }
         }
     }

@@ -4,15 +4,15 @@ use bytes::Bytes;
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::scrub::{Condition, Scrubber, StartScrub};
 use levada_broker::Broker;
-use levada_gateway::AdminAnswer;
+use levada_gateway::AdminResponse;
 use levada_host::prometheus::Page;
 use serde_json::json;
 
 /// Handles `scrub/start`.
-pub(crate) async fn start(broker: Option<Broker>, body: Bytes) -> AdminAnswer {
+pub(crate) async fn start(broker: Option<Broker>, body: Bytes) -> AdminResponse {
     match serde_json::from_slice(&body) {
         Ok(request) => status(broker, Some(request)).await,
-        Err(error) => AdminAnswer::failed(
+        Err(error) => AdminResponse::failed(
             400,
             &format!("invalid request body for scrub/start: {error}"),
         ),
@@ -20,16 +20,16 @@ pub(crate) async fn start(broker: Option<Broker>, body: Bytes) -> AdminAnswer {
 }
 
 /// Handles `scrub/status`.
-pub(crate) async fn status(broker: Option<Broker>, start: Option<StartScrub>) -> AdminAnswer {
+pub(crate) async fn status(broker: Option<Broker>, start: Option<StartScrub>) -> AdminResponse {
     let Some(broker) = broker else {
-        return AdminAnswer::no_cluster_yet();
+        return AdminResponse::no_cluster_yet();
     };
     let names = NodeNames::new(broker.peer_addresses());
     let mut scrub = broker.scrub_members(start).await;
     for node in &mut scrub.nodes {
         node.name = names.get(&node.node).map(Into::into);
     }
-    AdminAnswer::json(200, &json!(scrub))
+    AdminResponse::json(200, &json!(scrub))
 }
 
 pub(crate) fn write_metrics(page: &mut Page, broker: &Broker) {

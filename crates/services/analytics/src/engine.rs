@@ -58,7 +58,7 @@ pub(crate) enum SubmitError {
 impl From<FlinkError> for SubmitError {
     fn from(error: FlinkError) -> Self {
         match error {
-            FlinkError::Unanswered { .. } => Self::Retryable(error.to_string()),
+            FlinkError::Unreachable { .. } => Self::Retryable(error.to_string()),
             error => Self::Permanent(error.to_string()),
         }
     }

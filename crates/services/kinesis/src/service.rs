@@ -44,11 +44,11 @@ impl Service for Kinesis {
         authorize_account_action(cx, &request)?;
         Ok(Box::pin(async move {
             match actions::call(cx.host, cx.caller, request, cx.protocol).await? {
-                actions::Answered::Stream(frames) => Ok(Response::Stream(
+                actions::ActionResponse::Stream(frames) => Ok(Response::Stream(
                     frames,
                     levada_wire::protocol::event_stream::CONTENT_TYPE,
                 )),
-                actions::Answered::Whole(response, claims) => {
+                actions::ActionResponse::Complete(response, claims) => {
                     let share = cx.room.wait_for(response.size_hint()).await;
                     let share = share.map_err(|_| actions::too_many_reads())?;
                     let encoded = response.encode(cx.protocol);

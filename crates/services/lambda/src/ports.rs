@@ -38,7 +38,9 @@ impl ports::Functions for Dispatcher {
                     function_arn: arn.to_owned(),
                     payload: event,
                 };
-                return invocation.answer(&host.outbound.client, endpoint).await;
+                return invocation
+                    .invoke_sync(&host.outbound.client, endpoint)
+                    .await;
             };
             let resolved = Resolved::load(&self.broker, &target, Routing::Weighted)
                 .await

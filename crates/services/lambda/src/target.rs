@@ -84,7 +84,7 @@ impl Target for Dispatcher {
             };
             if awaits_response {
                 let response = invocation
-                    .answer(&host.outbound.client, endpoint)
+                    .invoke_sync(&host.outbound.client, endpoint)
                     .await
                     .map_err(|error| ErrorKind::Failed.error(error))?;
                 return Ok(Some(String::from_utf8_lossy(&response).into_owned()));

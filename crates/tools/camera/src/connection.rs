@@ -8,7 +8,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 use crate::api::{Nodes, SERVICE};
-use crate::limits::ANSWER_BYTES_MAX;
+use crate::limits::RESPONSE_BYTES_MAX;
 use crate::source::Fragment;
 
 /// A node's acknowledgement of a fragment.
@@ -30,11 +30,11 @@ pub(crate) enum Word {
 /// A request in flight. Fragments are sent to `body`, and `acks` yields their acknowledgements.
 pub(crate) struct Connection {
     pub(crate) body: mpsc::Sender<Bytes>,
-    pub(crate) answer: Answer,
+    pub(crate) acks: AckStream,
 }
 
 /// The response body, with one acknowledgement per line.
-pub(crate) struct Answer {
+pub(crate) struct AckStream {
     response: StreamingResponse,
     line: BytesMut,
 }
@@ -68,12 +68,12 @@ impl Connection {
         let line = BytesMut::new();
         Ok(Self {
             body,
-            answer: Answer { response, line },
+            acks: AckStream { response, line },
         })
     }
 }
 
-impl Answer {
+impl AckStream {
     /// Waits for the next acknowledgement. Cancel safe.
     pub(crate) async fn word(&mut self) -> Result<Word, String> {
         loop {
@@ -81,7 +81,7 @@ impl Answer {
                 let line = self.line.split_to(end + 1);
                 return Ok(word(&line));
             }
-            if self.line.len() > ANSWER_BYTES_MAX {
+            if self.line.len() > RESPONSE_BYTES_MAX {
                 return Err("the node's acknowledgement exceeds the size limit".to_owned());
             }
             match self.response.chunk().await {

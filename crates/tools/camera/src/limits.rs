@@ -37,7 +37,7 @@ pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(crate) const TOLD_EVERY: Duration = Duration::from_secs(10);
 
 /// Maximum size of a response, and of one acknowledgement line.
-pub(crate) const ANSWER_BYTES_MAX: usize = 1 << 20;
+pub(crate) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Lines of ffmpeg's standard error that an error message includes.
 pub(crate) const COMPLAINTS_MAX: usize = 3;

@@ -189,7 +189,7 @@ impl Sending<'_> {
         has_ended: &mut bool,
         backoff: &mut Backoff,
     ) -> Result<Option<String>, PutError> {
-        let Connection { body, mut answer } = connection;
+        let Connection { body, mut acks } = connection;
         let mut heard_at = Instant::now();
         while !*has_ended || !self.waiting.is_empty() {
             let has_room = self.source.is_live || self.waiting_bytes < WAITING_BYTES_MAX;
@@ -208,7 +208,7 @@ impl Sending<'_> {
                     }
                     Err(_) => return Ok(Some("the connection was closed".to_owned())),
                 },
-                word = answer.word() => match word {
+                word = acks.word() => match word {
                     Ok(word) => {
                         heard_at = Instant::now();
                         if self.hear(word) {

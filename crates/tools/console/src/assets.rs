@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::request::{Answer, ROOT};
+use crate::request::{PageResponse, ROOT};
 
 /// A file embedded in the binary.
 pub(crate) struct Asset {
@@ -101,7 +101,7 @@ const fn digest(bytes: &[u8]) -> u64 {
 }
 
 /// The file of this name, if there is one.
-pub(crate) fn find(file: &str) -> Option<Answer> {
+pub(crate) fn find(file: &str) -> Option<PageResponse> {
     let all = [
         STYLE,
         SCRIPT,
@@ -114,7 +114,7 @@ pub(crate) fn find(file: &str) -> Option<Answer> {
         UPLOT,
     ];
     let found = all.into_iter().find(|asset| asset.file() == file)?;
-    Some(Answer {
+    Some(PageResponse {
         status: 200,
         content_type: found.content_type,
         body: Bytes::from_static(found.text.as_bytes()),

@@ -12,7 +12,7 @@ use crate::documents::{Documents, PageError};
 use crate::kept::Kept;
 use crate::layout::{self, Bar, Page};
 use crate::pages::{self, find};
-use crate::request::{Answer, Members, Request, Who, segments};
+use crate::request::{Members, PageResponse, Request, Who, segments};
 use crate::resources::iam::{GROUP, ROLE, USER};
 use crate::view::View;
 use crate::{assets, forms, inventory, words};
@@ -51,7 +51,7 @@ impl Console {
 
     /// Renders the requested page, or handles a submitted form.
     #[boxed]
-    pub async fn answer(&self, request: &Request, documents: &dyn Documents) -> Answer {
+    pub async fn handle(&self, request: &Request, documents: &dyn Documents) -> PageResponse {
         let path = segments(&request.path);
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         if let ["assets", file] = path[..]
@@ -89,7 +89,7 @@ impl Console {
         match result {
             Ok(Made::Page(page)) => layout::framed(&view, 200, page, self.bar(&view)),
             Ok(Made::Complete(response)) => response,
-            Ok(Made::Changed(location)) => Answer {
+            Ok(Made::Changed(location)) => PageResponse {
                 status: 303,
                 content_type: layout::HTML,
                 body: Bytes::new(),
@@ -194,7 +194,7 @@ impl Console {
         (bar.at_ms + BAR_MS_MAX > view.now_ms).then_some(*bar)
     }
 
-    fn error_page(&self, view: &View<'_>, error: &PageError) -> Answer {
+    fn error_page(&self, view: &View<'_>, error: &PageError) -> PageResponse {
         let heading = match error.status {
             404 => "Not found",
             403 => "Access denied",
@@ -291,7 +291,7 @@ fn no_such_page() -> PageError {
 enum Made {
     Page(Page),
     /// A response that needs no further rendering.
-    Complete(Answer),
+    Complete(PageResponse),
     /// A change was made; redirect to this URL.
     Changed(String),
 }

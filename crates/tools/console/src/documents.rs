@@ -9,25 +9,25 @@ use serde_json::Value;
 use thiserror::Error;
 
 /// A pending document.
-pub type Answering<'a> = Pin<Box<dyn Future<Output = Result<Value, PageError>> + Send + 'a>>;
+pub type DocumentFuture<'a> = Pin<Box<dyn Future<Output = Result<Value, PageError>> + Send + 'a>>;
 
 /// A request in one of AWS's protocols.
 pub type ApiRequest = http::Request<Bytes>;
 
 /// The pending response to an [`ApiRequest`].
-pub type Sending<'a> =
+pub type ResponseFuture<'a> =
     Pin<Box<dyn Future<Output = Result<http::Response<Bytes>, PageError>> + Send + 'a>>;
 
 /// Fetches data on behalf of one viewer, with that viewer's permissions.
 pub trait Documents: Send + Sync {
     /// The document of a view, such as `queues/list`, which `levada queues list --json` shows.
-    fn ask<'a>(&'a self, view: &'a str, question: Value) -> Answering<'a>;
+    fn ask<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a>;
 
     /// Calls an action of AWS's JSON protocols, such as `AmazonSQS.SendMessage`.
-    fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> Answering<'a>;
+    fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> DocumentFuture<'a>;
 
     /// Executes a request in any protocol. A service's error is returned as a response.
-    fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> Sending<'a>;
+    fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> ResponseFuture<'a>;
 }
 
 /// Why a document or page is unavailable.

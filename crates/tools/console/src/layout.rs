@@ -5,7 +5,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::assets::{FORMS, ICON, SCRIPT, STYLE};
 use crate::notice::Notice;
-use crate::request::{Answer, Who};
+use crate::request::{PageResponse, Who};
 use crate::view::View;
 use crate::{navigation, words};
 
@@ -33,7 +33,7 @@ pub(crate) struct Bar {
 }
 
 /// Renders a page with its layout.
-pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>) -> Answer {
+pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>) -> PageResponse {
     let Page {
         title,
         section,
@@ -163,7 +163,7 @@ pub(crate) fn empty(said: &str, commands: &[String]) -> Markup {
 }
 
 /// The sign-in page.
-pub(crate) fn sign_in(view: &View<'_>) -> Answer {
+pub(crate) fn sign_in(view: &View<'_>) -> PageResponse {
     let why = match &view.request.who {
         Who::Stranger(why) => why.as_deref(),
         _ => None,
@@ -208,9 +208,9 @@ pub(crate) fn sign_in(view: &View<'_>) -> Answer {
     html_of(401, markup)
 }
 
-fn html_of(status: u16, markup: Markup) -> Answer {
+fn html_of(status: u16, markup: Markup) -> PageResponse {
     let PreEscaped(text) = markup;
-    Answer {
+    PageResponse {
         status,
         content_type: HTML,
         body: Bytes::from(text),

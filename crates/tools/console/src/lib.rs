@@ -28,6 +28,6 @@ mod widgets;
 pub mod words;
 
 pub use console::Console;
-pub use documents::{Answering, ApiRequest, Documents, PageError, Scope, Sending};
+pub use documents::{ApiRequest, DocumentFuture, Documents, PageError, ResponseFuture, Scope};
 pub use inventory::{QueuePage, QueueRow};
-pub use request::{Answer, Request, Who};
+pub use request::{PageResponse, Request, Who};

@@ -52,7 +52,7 @@ pub enum Who {
 
 /// A response to a browser.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct PageResponse {
     /// The HTTP status.
     pub status: u16,
     /// The body's media type.

@@ -5,7 +5,8 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use levada_console::{
-    Answer, Answering, ApiRequest, Console, Documents, PageError, Request, Scope, Sending, Who,
+    ApiRequest, Console, DocumentFuture, Documents, PageError, PageResponse, Request,
+    ResponseFuture, Scope, Who,
 };
 use levada_types::{AccountId, Region};
 use serde_json::{Value, json};
@@ -50,7 +51,7 @@ impl Fixed {
         self.documents.lock().unwrap().insert(view, Err(error));
     }
 
-    fn answer(&self, name: &str, question: Value) -> Result<Value, PageError> {
+    fn handle(&self, name: &str, question: Value) -> Result<Value, PageError> {
         self.asked.lock().unwrap().push((name.to_owned(), question));
         let documents = self.documents.lock().unwrap();
         let unknown = || {
@@ -64,16 +65,16 @@ impl Fixed {
 }
 
 impl Documents for Fixed {
-    fn ask<'a>(&'a self, view: &'a str, question: Value) -> Answering<'a> {
-        Box::pin(std::future::ready(self.answer(view, question)))
+    fn ask<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {
+        Box::pin(std::future::ready(self.handle(view, question)))
     }
 
-    fn send<'a>(&'a self, _: &'a Scope, request: ApiRequest) -> Sending<'a> {
+    fn send<'a>(&'a self, _: &'a Scope, request: ApiRequest) -> ResponseFuture<'a> {
         let target = request
             .headers()
             .get("x-amz-target")
             .map_or("", |target| target.to_str().unwrap());
-        let output = self.answer(
+        let output = self.handle(
             target,
             serde_json::from_slice(request.body()).unwrap_or_default(),
         );
@@ -82,8 +83,8 @@ impl Documents for Fixed {
         })))
     }
 
-    fn call<'a>(&'a self, target: &'a str, _: &'a Scope, request: Value) -> Answering<'a> {
-        Box::pin(std::future::ready(self.answer(target, request)))
+    fn call<'a>(&'a self, target: &'a str, _: &'a Scope, request: Value) -> DocumentFuture<'a> {
+        Box::pin(std::future::ready(self.handle(target, request)))
     }
 }
 
@@ -105,12 +106,12 @@ fn request(address: &str, form: Option<&'static str>) -> Request {
 }
 
 async fn page(console: &Console, documents: &Fixed, address: &str) -> (u16, String) {
-    let answer = console.answer(&request(address, None), documents).await;
-    (answer.status, text(&answer))
+    let response = console.handle(&request(address, None), documents).await;
+    (response.status, text(&response))
 }
 
-fn text(answer: &Answer) -> String {
-    String::from_utf8(answer.body.to_vec()).unwrap()
+fn text(response: &PageResponse) -> String {
+    String::from_utf8(response.body.to_vec()).unwrap()
 }
 
 /// Asserts that the texts appear in the page in this order.
@@ -260,15 +261,15 @@ async fn cached_document_is_shown_when_source_is_unavailable() {
 async fn read_only_console_rejects_forms() {
     let documents = Fixed::new();
     let purge = request("/queues/orders", Some("do=purge&name=orders"));
-    let answer = Console::new(false).answer(&purge, &documents).await;
+    let response = Console::new(false).handle(&purge, &documents).await;
     assert_eq!(
-        (answer.status, documents.asked.lock().unwrap().len()),
+        (response.status, documents.asked.lock().unwrap().len()),
         (403, 0)
     );
     documents.put("AmazonSQS.PurgeQueue", Value::Null);
-    let answer = Console::new(true).answer(&purge, &documents).await;
+    let response = Console::new(true).handle(&purge, &documents).await;
     assert_eq!(
-        (answer.status, answer.location.as_deref()),
+        (response.status, response.location.as_deref()),
         (303, Some("/console/queues/orders?notice=purged"))
     );
     let mut requests = documents.asked.lock().unwrap().clone();
@@ -292,7 +293,7 @@ async fn sending_redirects_unless_submitted_from_the_form_page() {
         ("/queues/orders", "do=send&body=a", 303),
         ("/queues/orders?do=send", "body=a", 200),
     ] {
-        let response = console.answer(&request(url, Some(form)), &documents).await;
+        let response = console.handle(&request(url, Some(form)), &documents).await;
         assert_eq!(response.status, status, "{url}");
     }
 }
@@ -309,7 +310,7 @@ async fn redrive_forms_accept_plain_message_ids() {
             json!({ "removed": 1, "missing": 0 }),
         );
         let response = console
-            .answer(&request(url, Some("do=some&id=abc")), &documents)
+            .handle(&request(url, Some("do=some&id=abc")), &documents)
             .await;
         assert_eq!(response.status, 303, "{url}");
         let requests = documents.asked.lock().unwrap();
@@ -328,10 +329,10 @@ async fn signed_out_viewer_gets_only_sign_in_form() {
         who: Who::Stranger(Some("wrong".to_owned())),
         ..request("/queues?sort=age", None)
     };
-    let answer = Console::new(true).answer(&stranger, &documents).await;
-    let page = text(&answer);
+    let response = Console::new(true).handle(&stranger, &documents).await;
+    let page = text(&response);
     assert_eq!(
-        (answer.status, documents.asked.lock().unwrap().len()),
+        (response.status, documents.asked.lock().unwrap().len()),
         (401, 0)
     );
     assert_in_order(

@@ -177,7 +177,7 @@ impl Cluster {
     pub async fn job(&self, id: &JobId) -> Result<Option<Job>, FlinkError> {
         match self.http.get(&["jobs", id.as_str()]).await {
             Err(FlinkError::Unknown(_)) => Ok(None),
-            answer => answer.map(Some),
+            response => response.map(Some),
         }
     }
 
@@ -187,9 +187,9 @@ impl Cluster {
     /// The cluster is unreachable, or does not know the job.
     #[boxed]
     pub async fn failure(&self, id: &JobId) -> Result<Option<Problem>, FlinkError> {
-        let answer: Value = self.http.get(&["jobs", id.as_str(), "exceptions"]).await?;
-        let last = &answer["exceptionHistory"]["entries"][0]["stacktrace"];
-        let trace = last.as_str().or(answer["root-exception"].as_str());
+        let response: Value = self.http.get(&["jobs", id.as_str(), "exceptions"]).await?;
+        let last = &response["exceptionHistory"]["entries"][0]["stacktrace"];
+        let trace = last.as_str().or(response["root-exception"].as_str());
         Ok(trace.map(Problem::of_trace))
     }
 
@@ -200,8 +200,8 @@ impl Cluster {
     #[boxed]
     pub async fn resume_point(&self, id: &JobId) -> Result<Option<String>, FlinkError> {
         let path = ["jobs", id.as_str(), "checkpoints"];
-        let answer: Value = self.http.get(&path).await?;
-        let points = ["completed", "savepoint"].map(|kind| &answer["latest"][kind]);
+        let response: Value = self.http.get(&path).await?;
+        let points = ["completed", "savepoint"].map(|kind| &response["latest"][kind]);
         let written = |point: &&Value| {
             // Flink says `<checkpoint-not-externally-addressable>` of those in memory.
             let path = point["external_path"].as_str();

@@ -9,7 +9,7 @@ use crate::problem::Problem;
 pub enum FlinkError {
     /// No response was received. Flink may still have executed the request.
     #[error("Flink at {address} is not responding: {why}")]
-    Unanswered {
+    Unreachable {
         /// The server's address.
         address: String,
         /// The innermost cause.

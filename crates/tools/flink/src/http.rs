@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::address::Address;
 use crate::error::FlinkError;
-use crate::limits::{ANSWER_BYTES_MAX, CALL_MAX, CONNECT_MAX};
+use crate::limits::{CALL_MAX, CONNECT_MAX, RESPONSE_BYTES_MAX};
 use crate::problem::Problem;
 
 /// An HTTP client for one address.
@@ -47,7 +47,7 @@ impl Http {
                 address,
                 expected,
             }),
-            Err(error) => Err(FlinkError::Unanswered {
+            Err(error) => Err(FlinkError::Unreachable {
                 address: address.to_string(),
                 why: innermost(&error),
             }),
@@ -77,8 +77,8 @@ impl Http {
         body: Body,
         time: Duration,
     ) -> Result<T, FlinkError> {
-        let answer = self.ask(method, url, body, time).await?;
-        serde_json::from_value(answer).map_err(|error| self.foreign(error.to_string()))
+        let reply = self.ask(method, url, body, time).await?;
+        serde_json::from_value(reply).map_err(|error| self.foreign(error.to_string()))
     }
 
     #[boxed]
@@ -104,7 +104,7 @@ impl Http {
                     .body(reqwest::Body::wrap_stream(chunks))
             }
         };
-        let unanswered = |error: reqwest::Error| FlinkError::Unanswered {
+        let unreachable = |error: reqwest::Error| FlinkError::Unreachable {
             address: self.address.to_string(),
             why: if error.is_timeout() {
                 format!("timed out after {} s", time.as_secs())
@@ -112,34 +112,34 @@ impl Http {
                 innermost(&error)
             },
         };
-        let mut response = request.send().await.map_err(unanswered)?;
+        let mut response = request.send().await.map_err(unreachable)?;
         let status = response.status();
-        let mut answer = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(unanswered)? {
-            if answer.len() + chunk.len() > ANSWER_BYTES_MAX {
+        let mut reply = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
+            if reply.len() + chunk.len() > RESPONSE_BYTES_MAX {
                 return Err(FlinkError::TooLong {
                     what: "Flink's response",
-                    limit: ANSWER_BYTES_MAX,
+                    limit: RESPONSE_BYTES_MAX,
                 });
             }
-            answer.extend_from_slice(&chunk);
+            reply.extend_from_slice(&chunk);
         }
-        self.judge(status, &answer)
+        self.judge(status, &reply)
     }
 
-    fn judge(&self, status: StatusCode, answer: &[u8]) -> Result<Value, FlinkError> {
+    fn judge(&self, status: StatusCode, reply: &[u8]) -> Result<Value, FlinkError> {
         // Flink is electing a leader, or a proxy cannot reach it. Callers retry these like a failed connection.
         if matches!(status.as_u16(), 408 | 429 | 502..=504) {
-            return Err(FlinkError::Unanswered {
+            return Err(FlinkError::Unreachable {
                 address: self.address.to_string(),
                 why: format!("HTTP status {status}"),
             });
         }
         // Some responses have no body.
-        let parsed = if answer.is_empty() && status.is_success() {
+        let parsed = if reply.is_empty() && status.is_success() {
             Some(Value::Null)
         } else {
-            serde_json::from_slice::<Value>(answer).ok()
+            serde_json::from_slice::<Value>(reply).ok()
         };
         let Some(parsed) = parsed else {
             return Err(self.foreign(format!("unexpected response with HTTP status {status}")));

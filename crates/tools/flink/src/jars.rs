@@ -59,9 +59,9 @@ impl Cluster {
         let url = self.http.address.join(&["jars", "upload"], &[]);
         let kind = format!("multipart/form-data; boundary={boundary}");
         let body = Body::Bytes(kind, vec![head.into(), jar.clone(), tail.into()]);
-        let answer: Value = self.http.read(Method::POST, url, body, UPLOAD_MAX).await?;
+        let response: Value = self.http.read(Method::POST, url, body, UPLOAD_MAX).await?;
         // A path on Flink's disk, whose last component is the ID.
-        let name = answer["filename"].as_str().unwrap_or_default();
+        let name = response["filename"].as_str().unwrap_or_default();
         match name.rsplit(['/', '\\']).next() {
             Some(id) if !id.is_empty() => Ok(Jar(id.to_owned())),
             _ => Err(self

@@ -13,7 +13,7 @@ pub const UPLOAD_MAX: Duration = Duration::from_secs(300);
 /// Timeout of a JAR's `main`, which Flink runs before it responds.
 pub const RUN_MAX: Duration = Duration::from_secs(120);
 /// Maximum size of a response.
-pub const ANSWER_BYTES_MAX: usize = 32 << 20;
+pub const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// Maximum size of a JAR.
 pub const JAR_BYTES_MAX: usize = 512 << 20;
 /// Maximum characters of a Flink error message.

@@ -83,11 +83,11 @@ impl Cluster {
     #[boxed]
     pub async fn savepoint(&self, id: &JobId, trigger: &Trigger) -> Result<Savepoint, FlinkError> {
         let path = ["jobs", id.as_str(), "savepoints", &trigger.0];
-        let answer: Value = self.http.get(&path).await?;
-        if answer["status"]["id"] != "COMPLETED" {
+        let response: Value = self.http.get(&path).await?;
+        if response["status"]["id"] != "COMPLETED" {
             return Ok(Savepoint::InProgress);
         }
-        let operation = &answer["operation"];
+        let operation = &response["operation"];
         Ok(match operation["location"].as_str() {
             Some(location) => Savepoint::Written(location.to_owned()),
             None => {

@@ -26,8 +26,8 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits::{
-    ANSWER_BYTES_MAX, ANSWER_DISCARDED_BYTES_MAX, CHILD_CONNECTIONS_MAX, HEAD_BYTES_MAX,
-    LAST_WORDS_MAX, REQUESTS_WAITING_MAX,
+    CHILD_CONNECTIONS_MAX, HEAD_BYTES_MAX, LAST_WORDS_MAX, REQUESTS_WAITING_MAX,
+    RESPONSE_BYTES_MAX, RESPONSE_DISCARDED_BYTES_MAX,
 };
 
 /// All paths begin with the API's version.
@@ -139,7 +139,7 @@ async fn serve(stream: TcpStream, asked: mpsc::Sender<Asked>) {
     let _ = stream.set_nodelay(true);
     let service = service_fn(|request| {
         let asked = asked.clone();
-        async move { Ok::<_, Infallible>(answer(request, &asked).await) }
+        async move { Ok::<_, Infallible>(handle_request(request, &asked).await) }
     });
     let mut http = http1::Builder::new();
     http.max_buf_size(HEAD_BYTES_MAX)
@@ -149,7 +149,7 @@ async fn serve(stream: TcpStream, asked: mpsc::Sender<Asked>) {
     let _ = http.serve_connection(TokioIo::new(stream), service).await;
 }
 
-async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Reply {
+async fn handle_request(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Reply {
     // A web page in a local browser could otherwise steal an event.
     if request.headers().contains_key(ORIGIN) || request.headers().contains_key("sec-fetch-site") {
         return error_reply(
@@ -158,7 +158,7 @@ async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Repl
             "Only the function's process may call the Runtime API",
         );
     }
-    let (reply, answered) = oneshot::channel();
+    let (reply, receiver) = oneshot::channel();
     let (head, body) = request.into_parts();
     let path = head.uri.path().strip_prefix(VERSION).unwrap_or_default();
     let what = match (&head.method, path) {
@@ -199,7 +199,7 @@ async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Repl
     if asked.send(what).await.is_err() {
         return broken();
     }
-    answered.await.unwrap_or_else(|_| broken())
+    receiver.await.unwrap_or_else(|_| broken())
 }
 
 /// Splits `invocation/ID/response` into the ID and the last segment.
@@ -222,10 +222,10 @@ async fn read(mut body: Incoming) -> Option<(Option<Bytes>, HeaderMap)> {
             }
         };
         length += data.len();
-        if length > ANSWER_DISCARDED_BYTES_MAX {
+        if length > RESPONSE_DISCARDED_BYTES_MAX {
             return None;
         }
-        if length > ANSWER_BYTES_MAX {
+        if length > RESPONSE_BYTES_MAX {
             (first, more) = (Bytes::new(), BytesMut::new());
         } else if first.is_empty() {
             // Most bodies arrive in one chunk, which is not copied.
@@ -242,7 +242,7 @@ async fn read(mut body: Incoming) -> Option<(Option<Bytes>, HeaderMap)> {
     } else {
         more.freeze()
     };
-    Some(((length <= ANSWER_BYTES_MAX).then_some(whole), trailers))
+    Some(((length <= RESPONSE_BYTES_MAX).then_some(whole), trailers))
 }
 
 /// Builds an error in AWS's format. A client may report it only in headers, or in the trailers of a partial response.
@@ -282,7 +282,7 @@ pub(crate) fn too_large() -> Reply {
     error_reply(
         StatusCode::PAYLOAD_TOO_LARGE,
         "RequestEntityTooLarge",
-        &format!("Exceeded maximum allowed payload size ({ANSWER_BYTES_MAX} bytes)."),
+        &format!("Exceeded maximum allowed payload size ({RESPONSE_BYTES_MAX} bytes)."),
     )
 }
 
@@ -326,12 +326,12 @@ mod tests {
         TcpStream::connect(api.address()).await.unwrap()
     }
 
-    async fn answer_to(stream: &mut TcpStream) -> String {
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"}") {
-            assert!(stream.read_buf(&mut answer).await.unwrap() > 0);
+    async fn read_response(stream: &mut TcpStream) -> String {
+        let mut response = Vec::new();
+        while !response.ends_with(b"}") {
+            assert!(stream.read_buf(&mut response).await.unwrap() > 0);
         }
-        String::from_utf8(answer).unwrap()
+        String::from_utf8(response).unwrap()
     }
 
     /// Accepts one result and returns it with its ID.
@@ -354,7 +354,11 @@ mod tests {
         let (id, found) = result(&mut api).await;
         assert!(matches!(found, FunctionResult::Response(body) if body == "abcde"));
         assert_eq!(id, "7");
-        assert!(answer_to(&mut stream).await.starts_with("HTTP/1.1 202 "));
+        assert!(
+            read_response(&mut stream)
+                .await
+                .starts_with("HTTP/1.1 202 ")
+        );
         let error = STANDARD.encode(r#"{"errorType":"E"}"#);
         let bad = format!(
             "{head}3\r\nabc\r\n0\r\nLambda-Runtime-Function-Error-Type: E\r\nLambda-Runtime-Function-Error-Body: {error}\r\n\r\n"
@@ -383,7 +387,7 @@ mod tests {
         let mut api = Api::open().await.unwrap();
         let mut stream = connect(&api).await;
         for (surplus, is_large) in [(0, false), (1, true)] {
-            let body = vec![b'x'; ANSWER_BYTES_MAX + surplus];
+            let body = vec![b'x'; RESPONSE_BYTES_MAX + surplus];
             let head = format!(
                 "POST /2018-06-01/runtime/invocation/1/response HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n",
                 body.len()
@@ -391,7 +395,7 @@ mod tests {
             let send = async {
                 stream.write_all(head.as_bytes()).await.unwrap();
                 stream.write_all(&body).await.unwrap();
-                answer_to(&mut stream).await
+                read_response(&mut stream).await
             };
             let ((_, found), _) = tokio::join!(result(&mut api), send);
             assert_eq!(matches!(found, FunctionResult::TooLarge), is_large);
@@ -425,10 +429,10 @@ mod tests {
                 .write_all(format!("{request}\r\n\r\n").as_bytes())
                 .await
                 .unwrap();
-            let answer = answer_to(&mut stream).await;
+            let response = read_response(&mut stream).await;
             assert!(
-                answer.starts_with(&format!("HTTP/1.1 {status} ")),
-                "{request}: {answer}"
+                response.starts_with(&format!("HTTP/1.1 {status} ")),
+                "{request}: {response}"
             );
         }
     }

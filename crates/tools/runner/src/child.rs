@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::api::{self, Api, Asked, FunctionResult, Reply};
 use crate::function::{Function, log_stream_name};
 use crate::host::sandbox::Sandbox;
-use crate::limits::{ANSWER_BYTES_MAX, CHILD_END_MAX, INTERPRETER_ALLOWANCE_MB, START_QUIET_MAX};
+use crate::limits::{CHILD_END_MAX, INTERPRETER_ALLOWANCE_MB, RESPONSE_BYTES_MAX, START_QUIET_MAX};
 use crate::log::Log;
 use crate::memory::Watched;
 use crate::node::requests::{Done, Event};
@@ -231,7 +231,7 @@ impl Child {
                     reply,
                 })) => {
                     if event.is_none() && of == id {
-                        break (answer(result, reply), None);
+                        break (accept_result(result, reply), None);
                     }
                     // An error means that the client has disconnected.
                     let _ = reply.send(api::invalid_id());
@@ -242,7 +242,7 @@ impl Child {
                     if let Some(event) = event {
                         return Invoked::Unseen(event, ending);
                     }
-                    let result = self.last_answer(id).await;
+                    let result = self.last_result(id).await;
                     let result = result.unwrap_or_else(|| Err(exit_error(id, &ending)));
                     break (result, Some(ending));
                 }
@@ -331,7 +331,7 @@ impl Child {
     }
 
     /// The result that a child sent just before it ended, if any.
-    async fn last_answer(&mut self, id: &str) -> Option<Result<Bytes, Bytes>> {
+    async fn last_result(&mut self, id: &str) -> Option<Result<Bytes, Bytes>> {
         self.waiting.clear();
         while let Some(asked) = self.api.rest().await {
             if let Asked::Done {
@@ -341,7 +341,7 @@ impl Child {
             } = asked
                 && of == id
             {
-                return Some(answer(result, reply));
+                return Some(accept_result(result, reply));
             }
         }
         None
@@ -378,13 +378,13 @@ fn init(payload: Bytes) -> Ending {
 }
 
 /// Accepts a result and acknowledges it to the function.
-fn answer(result: FunctionResult, reply: oneshot::Sender<Reply>) -> Result<Bytes, Bytes> {
+fn accept_result(result: FunctionResult, reply: oneshot::Sender<Reply>) -> Result<Bytes, Bytes> {
     let (said, result) = match result {
         FunctionResult::Response(body) => (api::accepted(), Ok(body)),
         FunctionResult::Error(body) => (api::accepted(), Err(body)),
         FunctionResult::TooLarge => {
             let message = format!(
-                "Response payload size exceeded maximum allowed payload size ({ANSWER_BYTES_MAX} bytes)."
+                "Response payload size exceeded maximum allowed payload size ({RESPONSE_BYTES_MAX} bytes)."
             );
             (
                 api::too_large(),

@@ -8,9 +8,9 @@ pub(crate) const NAME_CHARS_MAX: usize = 64;
 pub const CONCURRENCY_MAX: usize = 1_000;
 
 /// Maximum size of a function's response: AWS's 6 MiB plus the 100 bytes that it adds.
-pub(crate) const ANSWER_BYTES_MAX: usize = 6 * 1024 * 1024 + 100;
+pub(crate) const RESPONSE_BYTES_MAX: usize = 6 * 1024 * 1024 + 100;
 /// Bytes of an oversized response that are read and discarded, so that its sender receives the error.
-pub(crate) const ANSWER_DISCARDED_BYTES_MAX: usize = 256 * 1024 * 1024;
+pub(crate) const RESPONSE_DISCARDED_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Bytes of the head of a function's request. Java's and Node's clients send the causes of an error in a header of up to
 /// 1 MiB.
 pub(crate) const HEAD_BYTES_MAX: usize = 2 * 1024 * 1024;

@@ -48,7 +48,7 @@ struct Ended {
     /// The event that the child did not receive.
     unseen: Option<Event>,
     /// Whether it ever gave a result.
-    has_answered: bool,
+    has_returned_result: bool,
 }
 
 impl Slot {
@@ -76,7 +76,7 @@ impl Slot {
                         child.end().await;
                     }
                     // Restart without delay if the child returned a result, timed out or was reconfigured.
-                    if ended.has_answered
+                    if ended.has_returned_result
                         || matches!(ending, Ending::Timeout | Ending::Reconfigured)
                     {
                         backoff.reset();
@@ -184,14 +184,14 @@ impl Slot {
         child: &mut Child,
         mut event: Option<Event>,
     ) -> Result<Option<Ended>, Failed> {
-        let (mut done, mut has_answered) = (None, false);
+        let (mut done, mut has_returned_result) = (None, false);
         let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
         let mut wait = Duration::ZERO;
         loop {
             if let Some(event) = event.take() {
                 let (ending, unseen) = match self.invoke(child, event).await {
                     Invoked::Done(result, None) => {
-                        has_answered = true;
+                        has_returned_result = true;
                         done = Some(result);
                         (None, None)
                     }
@@ -205,7 +205,7 @@ impl Slot {
                     return Ok(Some(Ended {
                         ending,
                         unseen,
-                        has_answered,
+                        has_returned_result,
                     }));
                 }
             }
@@ -221,7 +221,7 @@ impl Slot {
                 found = asking => found,
                 ending = child.ended() => {
                     self.leave(done).await;
-                    return Ok(Some(Ended { ending, unseen: None, has_answered }));
+                    return Ok(Some(Ended { ending, unseen: None, has_returned_result }));
                 }
                 () = stopped(&mut self.stop) => {
                     self.leave(done).await;

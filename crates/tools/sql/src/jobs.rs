@@ -62,7 +62,7 @@ impl Job {
                     return Ok(());
                 }
                 // The job's cluster shuts down with it.
-                Ok(None) | Err(FlinkError::Unanswered { .. }) => {
+                Ok(None) | Err(FlinkError::Unreachable { .. }) => {
                     return match self.told.is_empty() {
                         true => Ok(()),
                         false => Err(SqlError::Flink(FlinkError::Rejected(Problem {

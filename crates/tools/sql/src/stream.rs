@@ -181,10 +181,10 @@ async fn read(
 ) -> Result<Vec<Option<Record>>, Error> {
     at["StreamName"] = json!(stream);
     at["ShardId"] = json!(shard);
-    let answer = broker
+    let response = broker
         .json(JsonService::Kinesis, "GetShardIterator", &at)
         .await?;
-    let mut iterator = answer["ShardIterator"].clone();
+    let mut iterator = response["ShardIterator"].clone();
     let mut found = Vec::new();
     for _ in 0..SAMPLE_CALLS {
         let asked = json!({"ShardIterator": iterator, "Limit": count - found.len()});

@@ -3,7 +3,7 @@
 
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
-use crate::lease_event::{Answer, Call, LeaseEvent, Write};
+use crate::lease_event::{Call, LeaseEvent, Response, Write};
 
 pub(super) struct Conditions;
 
@@ -13,17 +13,20 @@ impl Invariant for Conditions {
     }
 
     fn see(&mut self, event: &Event) -> Verdict {
-        let Event::Lease(LeaseEvent::Answered { asked, answer, .. }) = event else {
+        let Event::Lease(LeaseEvent::Completed {
+            asked, response, ..
+        }) = event
+        else {
             return Ok(());
         };
-        let fits = match (asked, answer) {
-            (Call::Write(_, write), Answer::DoneOn(before)) => {
+        let fits = match (asked, response) {
+            (Call::Write(_, write), Response::DoneOn(before)) => {
                 write.may_be_done_on(before.as_ref())
             }
-            (Call::Write(_, write), Answer::ConditionFailed(lease)) => {
+            (Call::Write(_, write), Response::ConditionFailed(lease)) => {
                 !write.may_be_done_on(lease.as_ref())
             }
-            (Call::Write(number, write), Answer::DoneTo(after)) => {
+            (Call::Write(number, write), Response::DoneTo(after)) => {
                 let is_what_was_asked_for = match *write {
                     Write::Checkpoint { owner, position } => {
                         (after.owner, after.checkpoint) == (owner, position)
@@ -32,16 +35,16 @@ impl Invariant for Conditions {
                 };
                 after.number == *number && is_what_was_asked_for
             }
-            (Call::Read(number), Answer::Found(found)) => {
+            (Call::Read(number), Response::Found(found)) => {
                 found.len() <= 1 && found.iter().all(|lease| lease.number == *number)
             }
-            (Call::OfOwner(owner), Answer::Found(found)) => {
+            (Call::OfOwner(owner), Response::Found(found)) => {
                 found.iter().all(|lease| lease.owner == *owner)
             }
-            (Call::Scan, Answer::Found(_)) => true,
+            (Call::Scan, Response::Found(_)) => true,
             _ => false,
         };
         fits.then_some(())
-            .ok_or_else(|| format!("{asked:?} was answered {answer:?}"))
+            .ok_or_else(|| format!("{asked:?} was answered {response:?}"))
     }
 }

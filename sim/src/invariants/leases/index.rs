@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Known;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
-use crate::lease_event::{Answer, Call, Lease, LeaseEvent, Write};
+use crate::lease_event::{Call, Lease, LeaseEvent, Response, Write};
 
 #[derive(Default)]
 pub(super) struct Index {
@@ -45,13 +45,13 @@ impl Invariant for Index {
                 }
                 _ => {}
             },
-            Event::Lease(LeaseEvent::Unanswered { call }) => {
+            Event::Lease(LeaseEvent::NoResponse { call }) => {
                 self.must_find.remove(call);
             }
-            Event::Lease(LeaseEvent::Answered {
+            Event::Lease(LeaseEvent::Completed {
                 call,
                 asked: Call::OfOwner(_),
-                answer: Answer::Found(found),
+                response: Response::Found(found),
             }) => {
                 for lease in self.must_find.remove(call).unwrap_or_default() {
                     let is_found = found.iter().any(|one| one.number == lease.number);

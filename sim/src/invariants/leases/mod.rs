@@ -51,7 +51,9 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
 /// The lease states that a response reveals. Empty for other events.
 fn shown(event: &Event) -> Vec<(u64, Option<Lease>)> {
     match event {
-        Event::Lease(LeaseEvent::Answered { asked, answer, .. }) => asked.shown(answer),
+        Event::Lease(LeaseEvent::Completed {
+            asked, response, ..
+        }) => asked.shown(response),
         _ => Vec::new(),
     }
 }

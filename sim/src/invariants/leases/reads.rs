@@ -25,18 +25,18 @@ impl Invariant for Reads {
             Event::Lease(LeaseEvent::Begun { call, .. }) => {
                 self.begun.insert(*call, self.known.clone());
             }
-            Event::Lease(LeaseEvent::Unanswered { call }) => {
+            Event::Lease(LeaseEvent::NoResponse { call }) => {
                 self.begun.remove(call);
             }
-            Event::Lease(LeaseEvent::Answered {
+            Event::Lease(LeaseEvent::Completed {
                 call,
                 asked,
-                answer,
+                response,
             }) => {
                 let then = self.begun.remove(call).unwrap_or_default();
                 for (number, lease) in shown(event) {
                     then.allows(number, lease.as_ref())
-                        .map_err(|what| format!("{asked:?} was answered {answer:?}: {what}"))?;
+                        .map_err(|what| format!("{asked:?} was answered {response:?}: {what}"))?;
                 }
             }
             _ => {}

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::shown;
 use crate::event::Event;
 use crate::invariants::{Invariant, Verdict};
-use crate::lease_event::{Answer, Call, LeaseEvent};
+use crate::lease_event::{Call, LeaseEvent, Response};
 
 #[derive(Default)]
 pub(super) struct Writers {
@@ -22,10 +22,10 @@ impl Invariant for Writers {
     }
 
     fn see(&mut self, event: &Event) -> Verdict {
-        if let Event::Lease(LeaseEvent::Answered {
+        if let Event::Lease(LeaseEvent::Completed {
             call,
             asked: Call::Write(number, write),
-            answer: Answer::DoneOn(_) | Answer::DoneTo(_),
+            response: Response::DoneOn(_) | Response::DoneTo(_),
         }) = event
             && let Some((_, counter)) = write.tenure()
             && let Some(before) = self.authors.insert((*number, counter), *call)

@@ -9,7 +9,7 @@ use levada_types::{AccountId, Region};
 use super::item::{self, Form};
 use super::{INDEX, NAME};
 use crate::event::Event;
-use crate::lease_event::{Answer, Call, LeaseEvent, Write};
+use crate::lease_event::{Call, LeaseEvent, Response, Write};
 use crate::net::MachineId;
 use crate::workload::Shared;
 
@@ -34,10 +34,10 @@ pub(super) async fn call(
     machine: MachineId,
     asked: Call,
     form: Form,
-) -> Option<Answer> {
+) -> Option<Response> {
     let call = shared.take_number();
     shared.note(Event::Lease(LeaseEvent::Begun { call, asked }));
-    let answered = shared.access.call(machine, move |broker| async move {
+    let pending = shared.access.call(machine, move |broker| async move {
         let table = find(&broker).await?;
         match asked {
             Call::Write(number, write) => put(&broker, table, number, write, form).await,
@@ -55,20 +55,20 @@ pub(super) async fn call(
             Call::OfOwner(_) => Err(Failed::Unknown),
         }
     });
-    match answered.await {
-        Some(Ok(answer)) => {
-            shared.note(Event::Lease(LeaseEvent::Answered {
+    match pending.await {
+        Some(Ok(response)) => {
+            shared.note(Event::Lease(LeaseEvent::Completed {
                 call,
                 asked,
-                answer: answer.clone(),
+                response: response.clone(),
             }));
-            Some(answer)
+            Some(response)
         }
         failed => {
             if matches!(failed, Some(Err(Failed::NoTable))) {
                 shared.note(Event::Lease(LeaseEvent::NoTable { machine }));
             }
-            shared.note(Event::Lease(LeaseEvent::Unanswered { call }));
+            shared.note(Event::Lease(LeaseEvent::NoResponse { call }));
             None
         }
     }
@@ -86,7 +86,7 @@ async fn put(
     number: u64,
     write: Write,
     form: Form,
-) -> Result<Answer, Failed> {
+) -> Result<Response, Failed> {
     let one = ItemWrite {
         table: table.row.table,
         version: table.row.config_version,
@@ -100,14 +100,14 @@ async fn put(
     let result = done.results.into_iter().next().ok_or(Failed::Unknown)?;
     let shown = item::read(&result.item);
     match (result.status(), shown) {
-        (WriteStatus::Done, shown) if form.wants_before => Ok(Answer::DoneOn(shown)),
-        (WriteStatus::Done, Some(shown)) => Ok(Answer::DoneTo(shown)),
-        (WriteStatus::ConditionFailed, shown) => Ok(Answer::ConditionFailed(shown)),
+        (WriteStatus::Done, shown) if form.wants_before => Ok(Response::DoneOn(shown)),
+        (WriteStatus::Done, Some(shown)) => Ok(Response::DoneTo(shown)),
+        (WriteStatus::ConditionFailed, shown) => Ok(Response::ConditionFailed(shown)),
         _ => Err(Failed::Unknown),
     }
 }
 
-async fn get(broker: &Broker, table: Arc<Table>, number: u64) -> Result<Answer, Failed> {
+async fn get(broker: &Broker, table: Arc<Table>, number: u64) -> Result<Response, Failed> {
     let one = ItemRead {
         table: table.row.table,
         version: table.row.config_version,
@@ -120,15 +120,17 @@ async fn get(broker: &Broker, table: Arc<Table>, number: u64) -> Result<Answer, 
     };
     let reply = broker.read_items(&[table], &read).await?;
     let found = reply.items.first().ok_or(Failed::Unknown)?;
-    Ok(Answer::Found(item::read(&found.item).into_iter().collect()))
+    Ok(Response::Found(
+        item::read(&found.item).into_iter().collect(),
+    ))
 }
 
-async fn query(broker: &Broker, table: Arc<Table>, query: QueryTable) -> Result<Answer, Failed> {
+async fn query(broker: &Broker, table: Arc<Table>, query: QueryTable) -> Result<Response, Failed> {
     let query = QueryTable {
         table: table.row.table,
         version: table.row.config_version,
         ..query
     };
     let page = broker.query_table(&table, &query).await?;
-    Ok(Answer::Found(item::read_all(&page.items)))
+    Ok(Response::Found(item::read_all(&page.items)))
 }

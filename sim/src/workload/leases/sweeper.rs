@@ -8,7 +8,7 @@ use super::AGAIN;
 use super::calls::call;
 use super::item::Form;
 use crate::event::Event;
-use crate::lease_event::{Answer, Call, LEASES, LeaseEvent, Write};
+use crate::lease_event::{Call, LEASES, LeaseEvent, Response, Write};
 use crate::net::MachineId;
 use crate::trace::event;
 use crate::workload::Shared;
@@ -49,7 +49,7 @@ async fn take(shared: &Shared, number: u64) {
 
 /// Reads a lease and takes it from its owner. Returns whether that succeeded.
 async fn taken(shared: &Shared, machine: MachineId, number: u64) -> bool {
-    let Some(Answer::Found(found)) = call(shared, machine, Call::Read(number), FORM).await else {
+    let Some(Response::Found(found)) = call(shared, machine, Call::Read(number), FORM).await else {
         return false;
     };
     let owner = shared.take_number();
@@ -62,12 +62,12 @@ async fn taken(shared: &Shared, machine: MachineId, number: u64) -> bool {
         },
     };
     let done = call(shared, machine, Call::Write(number, write), FORM).await;
-    matches!(done, Some(Answer::DoneTo(_)))
+    matches!(done, Some(Response::DoneTo(_)))
 }
 
 /// Returns whether all leases could be read.
 async fn sweep(shared: &Shared, machine: MachineId) -> bool {
-    let Some(Answer::Found(found)) = insist(shared, machine, Call::Scan).await else {
+    let Some(Response::Found(found)) = insist(shared, machine, Call::Scan).await else {
         return false;
     };
     for number in 0..LEASES {
@@ -84,13 +84,13 @@ async fn sweep(shared: &Shared, machine: MachineId) -> bool {
     true
 }
 
-async fn insist(shared: &Shared, machine: MachineId, asked: Call) -> Option<Answer> {
+async fn insist(shared: &Shared, machine: MachineId, asked: Call) -> Option<Response> {
     for _ in 0..FAILURES_MAX {
         if !shared.access.is_open(machine) {
             return None;
         }
-        if let Some(answer) = call(shared, machine, asked, FORM).await {
-            return Some(answer);
+        if let Some(response) = call(shared, machine, asked, FORM).await {
+            return Some(response);
         }
         tokio::time::sleep(AGAIN).await;
     }

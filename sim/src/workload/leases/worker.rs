@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::calls::call;
 use super::item::Form;
-use crate::lease_event::{Answer, Call, LEASES, Lease, Write};
+use crate::lease_event::{Call, LEASES, Lease, Response, Write};
 use crate::net::MachineId;
 use crate::random::Random;
 use crate::workload::Shared;
@@ -118,7 +118,7 @@ impl Worker {
     }
 
     async fn ask(&mut self, machine: MachineId, asked: Call, form: Form) {
-        let Some(answer) = call(&self.shared, machine, asked, form).await else {
+        let Some(response) = call(&self.shared, machine, asked, form).await else {
             if let Call::Write(number, _) = asked {
                 self.seen.remove(&number);
                 self.held.remove(&number);
@@ -126,8 +126,8 @@ impl Worker {
             return;
         };
         if let Call::Write(number, write) = asked {
-            match (&answer, write) {
-                (Answer::ConditionFailed(_), _) => {
+            match (&response, write) {
+                (Response::ConditionFailed(_), _) => {
                     self.held.remove(&number);
                 }
                 (_, Write::Create { owner } | Write::Take { owner, .. }) => {
@@ -136,7 +136,7 @@ impl Worker {
                 _ => {}
             }
         }
-        for (number, lease) in asked.shown(&answer) {
+        for (number, lease) in asked.shown(&response) {
             // A worker whose lease was stolen finds out only at its next write.
             let mine = self.held.get(&number);
             if mine.is_none() || lease.is_some_and(|lease| Some(&lease.owner) == mine) {

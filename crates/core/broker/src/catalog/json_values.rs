@@ -112,9 +112,9 @@ impl Broker {
             let before = kept
                 .map(|(value, _)| decode_row::<T>(T::KIND, name, &value))
                 .transpose()?;
-            let (after, answer) = edit(before.clone()).map_err(DocumentError::Rejected)?;
+            let (after, result) = edit(before.clone()).map_err(DocumentError::Rejected)?;
             if after == before {
-                return Ok(answer);
+                return Ok(result);
             }
             let write = ValueWrite {
                 kind: T::KIND.to_owned(),
@@ -123,7 +123,7 @@ impl Broker {
                 if_version: Some(version),
             };
             match self.set_values(vec![write]).await? {
-                Ok(()) => return Ok(answer),
+                Ok(()) => return Ok(result),
                 Err(CatalogError::Changed) => {}
                 Err(_) => return Err(DocumentError::Full),
             }

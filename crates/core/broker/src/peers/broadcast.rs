@@ -27,7 +27,7 @@ impl Broker {
 /// Registers the handlers of peers' broadcasts.
 pub(super) fn add_duties(duties: &mut Duties, listeners: &Listeners) {
     for (channel, listener) in Channel::ALL.iter().zip(&listeners.0) {
-        duties.answer(
+        duties.register_handler(
             channel.method(),
             listener,
             |_, listener, request| async move {

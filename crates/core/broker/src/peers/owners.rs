@@ -23,8 +23,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 impl Broker {
     /// Sets the handler for requests about the resources of a kind that this node owns.
-    pub fn answer_at_home(&self, kind: HomeKind, answer: HomeAnswer) {
-        self.state.homes.set(kind, answer);
+    pub fn answer_at_home(&self, kind: HomeKind, handler: HomeAnswer) {
+        self.state.homes.set(kind, handler);
     }
 
     /// The partition whose leader owns the resource with this name.
@@ -46,7 +46,7 @@ impl Broker {
         body: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, RouteError> {
-        let question: Bytes = [&[kind as u8], &body[..]].concat().into();
+        let request: Bytes = [&[kind as u8], &body[..]].concat().into();
         let route = self
             .router
             .route(partition)
@@ -55,9 +55,9 @@ impl Broker {
         while Instant::now() < deadline {
             let leader = route.leader();
             if leader == Some(self.router.node()) {
-                let answer = self.state.homes.answer(kind as u8);
-                let answer = answer.ok_or(RouteError::Unavailable)?;
-                return Ok(answer(body).await);
+                let handler = self.state.homes.get(kind as u8);
+                let handler = handler.ok_or(RouteError::Unavailable)?;
+                return Ok(handler(body).await);
             }
             let peer = leader.and_then(|node| self.router.members().peer(node));
             if let Some(peer) = peer {
@@ -65,11 +65,11 @@ impl Broker {
                     Class::Bulk,
                     method::HOME,
                     partition.0,
-                    question.clone(),
+                    request.clone(),
                     timeout,
                 );
                 match called.await {
-                    Ok(answer) => return Ok(answer),
+                    Ok(response) => return Ok(response),
                     // The request was not executed, so it is safe to retry.
                     Err(CallError::Unreachable { sent: false }) => {}
                     Err(CallError::Remote(error))
@@ -93,8 +93,8 @@ impl Broker {
 
 /// Registers the handler of peers' calls to an owner.
 pub(super) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
-    duties.answer(method::HOME, homes, |router, homes, question| async move {
-        let mut body = question.body;
+    duties.register_handler(method::HOME, homes, |router, homes, request| async move {
+        let mut body = request.body;
         if body.is_empty() {
             return Err(malformed(
                 "a request forwarded from another node has an empty body",
@@ -102,10 +102,10 @@ pub(super) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
         }
         let kind = body.split_to(1)[0];
         // A node that is still starting has no handler yet, so the caller must retry.
-        let answer = homes.answer(kind).ok_or_else(not_leader)?;
+        let handler = homes.get(kind).ok_or_else(not_leader)?;
         router
-            .led_by_watch(question.partition)
+            .led_by_watch(request.partition)
             .ok_or_else(not_leader)?;
-        Ok::<_, RemoteError>(answer(body).await)
+        Ok::<_, RemoteError>(handler(body).await)
     });
 }

@@ -40,7 +40,7 @@ impl Broker {
 /// Registers the handlers of peers' queries.
 pub(super) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     for kind in QueryKind::ALL {
-        duties.answer(kind.method(), state, move |_, state, request| async move {
+        duties.register_handler(kind.method(), state, move |_, state, request| async move {
             let response = state.query_handlers.call(kind, request.body);
             response.ok_or_else(|| RemoteError::new(method::UNREADABLE, kind.error_message()))
         });

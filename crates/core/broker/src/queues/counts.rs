@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_router::method::{self, malformed, not_leader};
-use levada_router::{Question, RouteError, Router, proto};
+use levada_router::{PeerRequest, RouteError, Router, proto};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{PartitionId, QueueId};
 use prost::Message as _;
@@ -79,9 +79,12 @@ async fn counts_here(router: &Router, queue: QueueId, partition: PartitionId) ->
 }
 
 /// Handles a peer's request for the counts of a queue partition.
-pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
-    let request = proto::CountsRequest::decode(question.body).map_err(malformed)?;
-    let partition = question.partition;
+pub(super) async fn handle_request(
+    router: &Router,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let request = proto::CountsRequest::decode(peer_request.body).map_err(malformed)?;
+    let partition = peer_request.partition;
     let leads = router.route(partition).and_then(|route| route.led_group());
     if leads.is_none() {
         return Err(not_leader());

@@ -260,8 +260,8 @@ impl Broker {
     ) -> Result<outcome::Kind, RouteError> {
         let command = EncodedCommand::from(kind);
         for _ in 0..3 {
-            let (answer, _) = self.router.write(partition, command.clone()).await?;
-            match answer.kind {
+            let (outcome, _) = self.router.write(partition, command.clone()).await?;
+            match outcome.kind {
                 Some(outcome::Kind::Misconfigured(_)) => queue.bring_up(self, partition).await?,
                 Some(kind) => return Ok(kind),
                 None => break,

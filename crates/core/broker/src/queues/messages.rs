@@ -177,12 +177,12 @@ impl Broker {
     ) -> Result<GuardedReceive, RouteError> {
         let mut received = GuardedReceive::default();
         let mut failed = None;
-        let mut answered = false;
+        let mut has_response = false;
         let several = partition_set.partitions.len() > 1;
         for partition in self.partitions_for_receive(partition_set) {
             let is_asked = late.iter().any(|(asked, _)| *asked == partition);
             if is_asked || (skip_empty && !self.may_hold(partition_set.id, partition)) {
-                answered = true;
+                has_response = true;
                 continue;
             }
             let Some(route) = self.router.route(partition) else {
@@ -192,17 +192,17 @@ impl Broker {
             let queue = (partition_set.id, partition_set.version);
             let mut claiming: BoxFuture<'a, _> =
                 Box::pin(self.claim_from(source, queue, route.clone(), options));
-            let answer = tokio::select! {
-                answer = &mut claiming => answer,
+            let result = tokio::select! {
+                result = &mut claiming => result,
                 // Failing over only helps if there is another partition to try.
                 () = leader_is_lost(&route), if several => {
                     late.push((partition, claiming));
                     Err(RouteError::Unavailable)
                 }
             };
-            match answer {
+            match result {
                 Ok(claims) => {
-                    answered = true;
+                    has_response = true;
                     take(&mut received, partition, claims);
                 }
                 Err(RouteError::Unavailable) => failed = Some(RouteError::Unavailable),
@@ -214,18 +214,18 @@ impl Broker {
         }
         // The failed node may have led every partition. Then use the result of the first partition that has a leader
         // again.
-        while !answered && !late.is_empty() {
-            let (partition, answer) = next_of(late).await;
-            match answer {
+        while !has_response && !late.is_empty() {
+            let (partition, result) = next_of(late).await;
+            match result {
                 Ok(claims) => {
-                    answered = true;
+                    has_response = true;
                     take(&mut received, partition, claims);
                 }
                 Err(error) => failed = Some(error),
             }
         }
         match failed {
-            Some(error) if !answered => Err(error),
+            Some(error) if !has_response => Err(error),
             _ => Ok(received),
         }
     }
@@ -246,8 +246,8 @@ impl Broker {
         };
         for _ in 0..3 {
             let claiming = route.claim(command.clone(), claims_from, REQUEST_TIMEOUT);
-            let (answer, claims) = claiming.await?;
-            match answer.kind {
+            let (outcome, claims) = claiming.await?;
+            match outcome.kind {
                 Some(outcome::Kind::Receive(received)) => return Ok((received, claims)),
                 Some(outcome::Kind::Misconfigured(_)) => {
                     source.bring_up(self, route.partition()).await?
@@ -423,15 +423,15 @@ pub(super) async fn next_of(
     late: &mut Vec<LateClaim<'_>>,
 ) -> (PartitionId, Result<PartitionClaims, RouteError>) {
     poll_fn(|context| {
-        let answers = late
+        let polls = late
             .iter_mut()
             .map(|(_, claim)| claim.as_mut().poll(context));
-        let answered = answers.enumerate().find(|(_, answer)| answer.is_ready());
-        let Some((index, Poll::Ready(answer))) = answered else {
+        let ready = polls.enumerate().find(|(_, result)| result.is_ready());
+        let Some((index, Poll::Ready(result))) = ready else {
             return Poll::Pending;
         };
         let (partition, _) = late.swap_remove(index);
-        Poll::Ready((partition, answer))
+        Poll::Ready((partition, result))
     })
     .await
 }

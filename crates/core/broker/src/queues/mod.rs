@@ -32,17 +32,17 @@ pub use peek::{
 
 /// Registers the handlers of peer requests, and runs move tasks for each local replica.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.answer(method::COUNTS, state, |router, _, question| async move {
-        counts::answer(&router, question).await
+    duties.register_handler(method::COUNTS, state, |router, _, request| async move {
+        counts::handle_request(&router, request).await
     });
-    duties.answer(method::AWAIT, state, |router, _, question| async move {
-        remote_polls::answer(&router, question).await
+    duties.register_handler(method::AWAIT, state, |router, _, request| async move {
+        remote_polls::handle_request(&router, request).await
     });
-    duties.answer(method::LOOK, state, |router, state, question| async move {
-        peek::answer_look(&router, &state.queues, question).await
+    duties.register_handler(method::LOOK, state, |router, state, request| async move {
+        peek::handle_stats(&router, &state.queues, request).await
     });
-    duties.answer(method::PEEK, state, |router, _, question| async move {
-        peek::answer_peek(&router, question).await
+    duties.register_handler(method::PEEK, state, |router, _, request| async move {
+        peek::handle_peek(&router, request).await
     });
     let state = state.clone();
     duties.beside_copies.push(Box::new(move |router, group| {

@@ -169,7 +169,7 @@ async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) ->
         moves,
     });
     match broker.router.write(group.id(), kind).await {
-        Ok((answer, _)) => match answer.kind {
+        Ok((outcome, _)) => match outcome.kind {
             Some(outcome::Kind::MoveOut(out)) => Step::Moved(out.moved),
             _ => Step::Wait,
         },

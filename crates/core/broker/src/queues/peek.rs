@@ -9,7 +9,7 @@ use levada_engine::Selection;
 use levada_engine::catalog::{RedrivePolicy, redrive_policy};
 use levada_engine::proto::Record;
 use levada_router::method::{self, malformed};
-use levada_router::{Question, RouteError, Router, proto};
+use levada_router::{PeerRequest, RouteError, Router, proto};
 use levada_rpc::RemoteError;
 use levada_types::{NodeId, PartitionId, QueueId, Timestamp, boxed};
 use prost::Message as _;
@@ -397,13 +397,13 @@ fn merge(mut pages: Vec<Page>, max: usize, bytes_max: usize) -> Peek {
 }
 
 /// Handles a request for the statistics of queues in a partition that this node leads.
-pub(super) async fn answer_look(
+pub(super) async fn handle_stats(
     router: &Router,
     state: &State,
-    question: Question,
+    peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let request = proto::LookRequest::decode(question.body).map_err(malformed)?;
-    let partition = question.partition;
+    let request = proto::LookRequest::decode(peer_request.body).map_err(malformed)?;
+    let partition = peer_request.partition;
     let group = router.led_and_current(partition).await?;
     if let Some(route) = router.route(partition) {
         route.let_time_pass(&group).await;
@@ -429,9 +429,12 @@ pub(super) async fn answer_look(
 }
 
 /// Handles a request for the stored messages of a queue in a partition that this node leads.
-pub(super) async fn answer_peek(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
-    let request = proto::PeekRequest::decode(question.body).map_err(malformed)?;
-    let partition = question.partition;
+pub(super) async fn handle_peek(
+    router: &Router,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let request = proto::PeekRequest::decode(peer_request.body).map_err(malformed)?;
+    let partition = peer_request.partition;
     let group = router.led_and_current(partition).await?;
     if let Some(route) = router.route(partition) {
         route.let_time_pass(&group).await;

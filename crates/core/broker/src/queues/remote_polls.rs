@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_replica::Group;
 use levada_router::method::{self, malformed, not_leader};
-use levada_router::{Question, Route, RouteError, Router, proto};
+use levada_router::{PeerRequest, Route, RouteError, Router, proto};
 use levada_rpc::{Class, RemoteError};
 use levada_types::QueueId;
 use prost::Message as _;
@@ -19,7 +19,7 @@ use crate::model::PartitionSet;
 /// Maximum number of queue partitions that are watched on other nodes. Further polls are rejected.
 const WATCHED_MAX: usize = 8_192;
 /// The leader responds after this time even without a message. This also bounds the cost of abandoned polls.
-const ANSWER_AFTER: Duration = Duration::from_secs(5);
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Timeout of a request. It must exceed [`LEADER_WAIT_MAX`].
 const ASK_TIMEOUT: Duration = Duration::from_secs(7);
 /// Minimum interval between requests, which gives the woken polls time to claim.
@@ -103,15 +103,18 @@ async fn ask(router: &Router, route: &Route, queue: QueueId) -> Option<u32> {
 }
 
 /// Handles a peer's request to wait for messages in a partition that this node leads.
-pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
-    let request = proto::AwaitRequest::decode(question.body).map_err(malformed)?;
+pub(super) async fn handle_request(
+    router: &Router,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let request = proto::AwaitRequest::decode(peer_request.body).map_err(malformed)?;
     let queue = QueueId(request.queue);
-    let route = router.route(question.partition);
+    let route = router.route(peer_request.partition);
     let group = route
         .and_then(|route| route.led_group())
         .ok_or_else(not_leader)?;
     let listener = router.waiters().listen(queue);
-    let deadline = Instant::now() + ANSWER_AFTER;
+    let deadline = Instant::now() + LEADER_WAIT_MAX;
     loop {
         // Enabled before the check, so that a wake-up in between is not missed.
         let mut heard = std::pin::pin!(listener.heard.notified());

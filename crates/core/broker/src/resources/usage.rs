@@ -60,7 +60,7 @@ impl Broker {
 }
 
 pub(super) fn add_duties(duties: &mut Duties, usage: &Arc<LocalUsage>) {
-    duties.answer(method::STORED_BYTES, usage, |router, usage, _| async move {
+    duties.register_handler(method::STORED_BYTES, usage, |router, usage, _| async move {
         let measured = usage.measure(&router).await.unwrap_or_default();
         let encoded = serde_json::to_vec(&measured);
         encoded.map(Bytes::from).map_err(method::malformed)

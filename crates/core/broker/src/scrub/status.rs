@@ -21,7 +21,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Registers the handler of peer requests.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.answer(method::SCRUB, state, |router, state, request| async move {
+    duties.register_handler(method::SCRUB, state, |router, state, request| async move {
         let start = serde_json::from_slice(&request.body).map_err(method::malformed)?;
         let status = Broker::new(router, state).scrub(start);
         serde_json::to_vec(&status)

@@ -30,14 +30,14 @@ pub enum HomeKind {
 pub(crate) struct Homes(RwLock<BTreeMap<u8, HomeAnswer>>);
 
 impl Homes {
-    pub(crate) fn set(&self, kind: HomeKind, answer: HomeAnswer) {
-        let mut answers = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        answers.insert(kind as u8, answer);
+    pub(crate) fn set(&self, kind: HomeKind, handler: HomeAnswer) {
+        let mut handlers = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        handlers.insert(kind as u8, handler);
     }
 
-    pub(crate) fn answer(&self, kind: u8) -> Option<HomeAnswer> {
-        let answers = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        answers.get(&kind).cloned()
+    pub(crate) fn get(&self, kind: u8) -> Option<HomeAnswer> {
+        let handlers = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        handlers.get(&kind).cloned()
     }
 }
 

@@ -158,11 +158,11 @@ impl Broker {
             config: Some(shard_config_of(stream, shard)),
         };
         let kind = command::Kind::ConfigureShard(configure);
-        let (answer, _) = self
+        let (outcome, _) = self
             .router
             .write(PartitionId(shard.partition), kind)
             .await?;
-        match answer.kind {
+        match outcome.kind {
             Some(outcome::Kind::ConfigureShard(shard)) => Ok(shard.next_position),
             Some(outcome::Kind::Misconfigured(_)) => Err(RouteError::NoSuchStream),
             _ => Err(RouteError::Unavailable),

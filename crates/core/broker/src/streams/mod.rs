@@ -30,23 +30,21 @@ pub use write::{Put, StreamRecord};
 
 /// Registers the handlers of peer requests.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.answer(
+    duties.register_handler(
         method::READ_SHARD,
         state,
-        |router, state, question| async move {
-            read::answer_read(&router, &state.streams.read_budgets, question).await
+        |router, state, request| async move {
+            read::handle_read(&router, &state.streams.read_budgets, request).await
         },
     );
-    duties.answer(
-        method::SHARD_ENDS,
-        state,
-        |router, _, question| async move { read::answer_ends(&router, question).await },
-    );
-    duties.answer(
+    duties.register_handler(method::SHARD_ENDS, state, |router, _, request| async move {
+        read::handle_ends(&router, request).await
+    });
+    duties.register_handler(
         method::SUBSCRIBE,
         state,
-        |router, state, question| async move {
-            subscribe::answer(&router, &state.streams.subscriptions, question)
+        |router, state, request| async move {
+            subscribe::handle_request(&router, &state.streams.subscriptions, request)
         },
     );
 }

@@ -9,7 +9,7 @@ use levada_engine::LogSlice;
 use levada_engine::proto::{Record, ShardRow, TieredObject};
 use levada_replica::{Group, block_id};
 use levada_router::method::{self, TIER_UNREADABLE, UNREADABLE, malformed};
-use levada_router::{BlockRead, Question, Records, RouteError, Router, proto as peer};
+use levada_router::{BlockRead, PeerRequest, Records, RouteError, Router, proto as peer};
 use levada_rpc::RemoteError;
 use levada_types::{LogId, PartitionId, QueueId, Timestamp, boxed};
 use prost::Message as _;
@@ -266,13 +266,13 @@ impl Broker {
 }
 
 /// Handles a read of a shard that this node leads.
-pub(super) async fn answer_read(
+pub(super) async fn handle_read(
     router: &Router,
     budgets: &ReadBudgets,
-    question: Question,
+    peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let request = peer::ReadShardRequest::decode(question.body).map_err(malformed)?;
-    let group = led(router, question.partition).await?;
+    let request = peer::ReadShardRequest::decode(peer_request.body).map_err(malformed)?;
+    let group = led(router, peer_request.partition).await?;
     let log = QueueId(request.log);
     if request.limited && !budgets.takes_call(log, group.now()) {
         let reply = peer::ReadShardReply {
@@ -315,10 +315,13 @@ pub(super) async fn answer_read(
 }
 
 /// Handles a request for the ends of a shard that this node leads.
-pub(super) async fn answer_ends(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
-    let request = peer::ShardEndsRequest::decode(question.body).map_err(malformed)?;
+pub(super) async fn handle_ends(
+    router: &Router,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let request = peer::ShardEndsRequest::decode(peer_request.body).map_err(malformed)?;
     let log = QueueId(request.log);
-    let group = router.led_and_current(question.partition).await?;
+    let group = router.led_and_current(peer_request.partition).await?;
     let records = router.records();
     let view = group.read(|p| p.readable(log));
     let (horizon, next) = view.map_or((1, 1), |view| (view.horizon, view.next));

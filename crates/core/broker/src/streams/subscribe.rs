@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_router::method::{self, malformed};
-use levada_router::{Question, Router, proto as peer};
+use levada_router::{PeerRequest, Router, proto as peer};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, boxed};
 use prost::Message as _;
@@ -68,18 +68,18 @@ async fn is_rejected_by(router: &Router, node: NodeId, body: Bytes) -> bool {
 }
 
 /// Handles a peer's announcement of a new subscription.
-pub(super) fn answer(
+pub(super) fn handle_request(
     router: &Router,
     subscriptions: &Subscriptions,
-    question: Question,
+    peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let request = peer::SubscribeRequest::decode(question.body).map_err(malformed)?;
+    let request = peer::SubscribeRequest::decode(peer_request.body).map_err(malformed)?;
     let key = SubscriptionKey {
         stream: request.stream,
         registered_at: request.registered_at,
         consumer: request.consumer,
         shard: request.shard,
     };
-    let too_soon = subscriptions.rejects(&key, router.node(), question.from);
+    let too_soon = subscriptions.rejects(&key, router.node(), peer_request.from);
     Ok(peer::SubscribeReply { too_soon }.encode_to_vec().into())
 }

@@ -78,8 +78,8 @@ impl Broker {
                 async move { (shard, self.put_into(stream, shard, &records).await, records) }
             });
             let mut closed = Vec::new();
-            for (shard, answer, records) in futures::future::join_all(puts).await {
-                match answer {
+            for (shard, result, records) in futures::future::join_all(puts).await {
+                match result {
                     Ok(outcome) if outcome.closed => closed.extend(records),
                     Ok(outcome) => {
                         for ((index, _), position) in records.iter().zip(outcome.positions) {
@@ -153,11 +153,11 @@ impl Broker {
                 records: records.collect(),
             };
             let kind = command::Kind::PutRecords(put);
-            let (answer, _) = self
+            let (outcome, _) = self
                 .router
                 .write(PartitionId(shard.partition), kind)
                 .await?;
-            match answer.kind {
+            match outcome.kind {
                 Some(outcome::Kind::PutRecords(put)) => return Ok(put),
                 // The shard is new, and its leader has not seen it in the catalog yet.
                 Some(outcome::Kind::Misconfigured(m)) if !m.dropped => {

@@ -3,13 +3,16 @@
 use bytes::Bytes;
 use levada_engine::proto::{ListBlobs, MeasureBlobs, ReadChunk};
 use levada_router::method::{self, malformed};
-use levada_router::{Question, Router};
+use levada_router::{PeerRequest, Router};
 use levada_rpc::RemoteError;
 use levada_types::QueueId;
 use prost::Message as _;
 
 /// Handles a read of a partition that this node leads.
-pub(super) async fn respond(router: &Router, request: Question) -> Result<Bytes, RemoteError> {
+pub(super) async fn handle_request(
+    router: &Router,
+    request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
     let group = router.led_and_current(request.partition).await?;
     match request.method {
         method::LIST_BLOBS => {

@@ -159,8 +159,8 @@ impl Broker {
             config: Some(table_config_of(&table.row)),
         };
         let kind = command::Kind::ConfigureTable(configure);
-        let (answer, _) = self.router.write(table.partition(), kind).await?;
-        match answer.kind {
+        let (outcome, _) = self.router.write(table.partition(), kind).await?;
+        match outcome.kind {
             Some(proto::outcome::Kind::Done(_)) => Ok(()),
             Some(proto::outcome::Kind::Misconfigured(_)) => Err(RouteError::NoSuchTable),
             _ => Err(RouteError::Unavailable),

@@ -25,13 +25,13 @@ pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
         method::READ_CHUNK,
         method::MEASURE_BLOBS,
     ] {
-        duties.answer(method, state, |router, _, request| async move {
-            blob_rpc::respond(&router, request).await
+        duties.register_handler(method, state, |router, _, request| async move {
+            blob_rpc::handle_request(&router, request).await
         });
     }
     for method in [method::READ_ITEMS, method::QUERY_TABLE, method::TABLE_SIZE] {
-        duties.answer(method, state, |router, _, question| async move {
-            read::answer(&router, question).await
+        duties.register_handler(method, state, |router, _, peer_request| async move {
+            read::handle_request(&router, peer_request).await
         });
     }
 }

@@ -7,7 +7,7 @@ use levada_engine::proto::{
     Misread, QueryTable, ReadItems, ReadItemsReply, TablePage, TableSizeReply, TableSizeRequest,
 };
 use levada_router::method::{self, malformed};
-use levada_router::{Question, RouteError, Router};
+use levada_router::{PeerRequest, RouteError, Router};
 use levada_rpc::RemoteError;
 use levada_types::{QueueId, boxed};
 use prost::Message as _;
@@ -78,10 +78,13 @@ pub(super) async fn size(broker: &Broker, table: &Table) -> Result<TableSizeRepl
 }
 
 /// Handles a read of tables in a partition that this node leads.
-pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
-    let group = router.led_and_current(question.partition).await?;
-    let body = question.body;
-    let reply = match question.method {
+pub(super) async fn handle_request(
+    router: &Router,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let group = router.led_and_current(peer_request.partition).await?;
+    let body = peer_request.body;
+    let reply = match peer_request.method {
         method::READ_ITEMS => {
             let request = ReadItems::decode(body).map_err(malformed)?;
             group.read(|p| p.read_items(&request)).encode_to_vec()

@@ -43,8 +43,8 @@ impl Broker {
         let partition = tables.first().ok_or(RouteError::NoSuchTable)?.partition();
         let command = EncodedCommand::from(command::Kind::WriteItems(writes));
         for _ in 0..ATTEMPTS_MAX {
-            let (answer, _) = self.router.write(partition, command.clone()).await?;
-            match answer.kind {
+            let (outcome, _) = self.router.write(partition, command.clone()).await?;
+            match outcome.kind {
                 Some(outcome::Kind::WriteItems(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(m)) => {
                     self.bring_up_table(tables, m.queue, m.dropped).await?;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use levada_replica::Group;
 use levada_router::tier::TierOptions;
-use levada_router::{Question, method};
+use levada_router::{PeerRequest, method};
 use levada_rpc::RemoteError;
 use levada_types::{LogId, PartitionId};
 use prost::Message as _;
@@ -88,7 +88,7 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
 }
 
 /// Records a replica's request.
-pub(super) fn handle(state: &State, request: Question) -> Result<Bytes, RemoteError> {
+pub(super) fn handle(state: &State, request: PeerRequest) -> Result<Bytes, RemoteError> {
     let limit = u64::decode(request.body).map_err(method::malformed)?;
     let (mut limits, now) = (state.limits(), Instant::now());
     limits.retain(|_, (_, at)| now - *at < LIMIT_TTL);

@@ -39,16 +39,16 @@ pub async fn run_tiering(broker: Broker) {
 
 /// Registers the handlers of peer requests.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.answer(method::TIER_LIMIT, state, |_, state, request| async move {
+    duties.register_handler(method::TIER_LIMIT, state, |_, state, request| async move {
         limit::handle(&state.tiering, request)
     });
-    duties.answer(method::FIND_OBJECT, state, |router, _, request| {
+    duties.register_handler(method::FIND_OBJECT, state, |router, _, request| {
         scrub::handle_find(router, request)
     });
-    duties.answer(method::REPAIR_OBJECT, state, |router, state, request| {
+    duties.register_handler(method::REPAIR_OBJECT, state, |router, state, request| {
         reupload::handle(Broker::new(router, state), request)
     });
-    duties.answer(method::TIER_STATUS, state, |router, state, _| async move {
+    duties.register_handler(method::TIER_STATUS, state, |router, state, _| async move {
         let status = Broker::new(router, state).tiering_status();
         serde_json::to_vec(&status)
             .map(Into::into)

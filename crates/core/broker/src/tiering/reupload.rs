@@ -10,7 +10,7 @@ use levada_engine::proto::TieredObject;
 use levada_replica::{Group, block_id};
 use levada_router::scrub::{BlockId, Verdict};
 use levada_router::tier::{self, TierError};
-use levada_router::{Question, method};
+use levada_router::{PeerRequest, method};
 use levada_rpc::RemoteError;
 use levada_types::{PartitionId, QueueId};
 use prost::Message as _;
@@ -34,7 +34,7 @@ pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &Tie
 }
 
 /// Responds with `false` if no replica has the object's blocks.
-pub(super) async fn handle(broker: Broker, request: Question) -> Result<Bytes, RemoteError> {
+pub(super) async fn handle(broker: Broker, request: PeerRequest) -> Result<Bytes, RemoteError> {
     let failed = |reason: String| RemoteError::new(method::TIER_UNREADABLE, reason);
     let object = TieredObject::decode(request.body).map_err(method::malformed)?;
     let group = broker.router.led_and_current(request.partition).await?;

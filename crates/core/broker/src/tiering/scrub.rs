@@ -9,7 +9,7 @@ use bytes::Bytes;
 use levada_engine::proto::{TieredObject, ValueWrite};
 use levada_router::scrub::Verdict;
 use levada_router::tier::{StoreError, TierError};
-use levada_router::{Question, Router, method};
+use levada_router::{PeerRequest, Router, method};
 use levada_rpc::RemoteError;
 use levada_types::PartitionId;
 use prost::Message;
@@ -42,7 +42,10 @@ struct FindResponse {
     tiered_end: u64,
 }
 
-pub(super) async fn handle_find(router: Router, request: Question) -> Result<Bytes, RemoteError> {
+pub(super) async fn handle_find(
+    router: Router,
+    request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
     let from = FindRequest::decode(request.body).map_err(method::malformed)?;
     let group = router.led_and_current(request.partition).await?;
     let response = group.read(|p| {

@@ -161,8 +161,8 @@ impl Broker {
         };
         for _ in 0..3 {
             let kind = command::Kind::Replay(step.clone());
-            let (answer, _) = self.router.write(partition, kind).await?;
-            match answer.kind {
+            let (outcome, _) = self.router.write(partition, kind).await?;
+            match outcome.kind {
                 Some(outcome::Kind::Replay(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(m)) if !m.dropped => {
                     self.bring_up_topic(topic.row.topic, partition).await?;

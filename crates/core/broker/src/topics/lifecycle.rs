@@ -199,8 +199,8 @@ impl Broker {
             config: Some(config),
         };
         let kind = command::Kind::ConfigureTopic(configure);
-        let (answer, _) = self.router.write(partition, kind).await?;
-        match answer.kind {
+        let (outcome, _) = self.router.write(partition, kind).await?;
+        match outcome.kind {
             Some(outcome::Kind::Done(proto::Done {})) => Ok(()),
             Some(outcome::Kind::Misconfigured(_)) => Err(RouteError::NoSuchTopic),
             _ => Err(RouteError::Unavailable),

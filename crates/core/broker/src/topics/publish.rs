@@ -284,8 +284,8 @@ impl Broker {
         command: EncodedCommand,
     ) -> Result<PublishOutcome, RouteError> {
         for _ in 0..ATTEMPTS_MAX {
-            let (answer, _) = self.router.write(partition, command.clone()).await?;
-            match answer.kind {
+            let (outcome, _) = self.router.write(partition, command.clone()).await?;
+            match outcome.kind {
                 Some(outcome::Kind::Publish(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(Misconfigured { dropped: false, .. })) => {
                     self.bring_up_topic(topic, partition).await?;

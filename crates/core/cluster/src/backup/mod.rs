@@ -3,7 +3,6 @@
 //! A backup is the state of all partitions at one instant (`cut`). Each partition is read from the replica of the node
 //! that receives the request, or from its leader if that node has none.
 
-mod answers;
 mod capture;
 mod consistent;
 mod cut;
@@ -14,6 +13,7 @@ pub mod incremental;
 mod new_cluster;
 mod partition_restore;
 mod payloads;
+mod peer_requests;
 mod recover;
 mod recovery_report;
 mod remote;
@@ -21,10 +21,9 @@ mod restore;
 mod session;
 mod session_table;
 
-pub(crate) use answers::answer;
 pub use capture::{Chunk, Opened};
 pub use consistent::{Captures, NO_CUT_WARNING, Seen};
-pub(crate) use cut::{Cuts, answer as answer_cut};
+pub(crate) use cut::{Cuts, handle_request as handle_cut_request};
 pub use files::{
     BackupError, FileSummary, Framer, MANIFEST_FILE, Manifest, PartitionWriter, Source,
 };
@@ -32,6 +31,7 @@ pub use gaps::Gaps;
 pub use history::{Completion, Kind};
 pub use levada_storage::{Cipher, WrappedKey};
 pub use partition_restore::{Restored, Target};
+pub(crate) use peer_requests::handle_request;
 pub use recover::recover;
 pub use recovery_report::{Origin, Recovered, RecoveredPartition};
 pub use restore::restore;

@@ -109,14 +109,14 @@ impl Partition {
         let Proposal {
             origin,
             sequence,
-            answered_through,
+            acknowledged_through,
             commands,
         } = proposal;
         let remembered = origin != 0 && sequence != 0;
         if remembered {
             let seen = self
                 .remembered
-                .look_up(self.at, origin, sequence, answered_through);
+                .look_up(self.at, origin, sequence, acknowledged_through);
             if let Seen::Before(mut outcomes) = seen {
                 for (command, outcome) in commands.iter().zip(&mut outcomes) {
                     self.reattach(command.kind.as_ref(), outcome);

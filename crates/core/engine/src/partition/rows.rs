@@ -104,7 +104,7 @@ impl Partition {
     fn load_row(&mut self, table: u8, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
         const TABLES: [Table; 11] = [
             Table::Lane,
-            Table::Answer,
+            Table::Outcome,
             Table::Dropped,
             Table::Outbox,
             Table::OutboxItem,
@@ -121,7 +121,7 @@ impl Partition {
             .ok_or(RestoreError::Format)?;
         match table {
             Table::Header => Err(RestoreError::Format),
-            Table::Lane | Table::Answer => self.remembered.load(table, key, value),
+            Table::Lane | Table::Outcome => self.remembered.load(table, key, value),
             Table::Dropped => {
                 let id = QueueId(u64::from_be_bytes(key_field(key, 0, "dropped queue")?));
                 let at = Reader::new(value, "dropped queue").time()?;

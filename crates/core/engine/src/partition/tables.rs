@@ -54,7 +54,7 @@ impl Partition {
         c: WriteItems,
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
-        let answer = |results: Vec<WriteResult>, token: TokenResult| {
+        let respond = |results: Vec<WriteResult>, token: TokenResult| {
             outcome::Kind::WriteItems(WriteItemsOutcome {
                 results,
                 token: token as i32,
@@ -62,8 +62,8 @@ impl Partition {
         };
         if !c.token.is_empty() {
             match self.transactions.look_up(&c.token, &c.fingerprint) {
-                Known::Done => return Ok(answer(Vec::new(), TokenResult::DoneBefore)),
-                Known::Other => return Ok(answer(Vec::new(), TokenResult::OtherRequest)),
+                Known::Done => return Ok(respond(Vec::new(), TokenResult::DoneBefore)),
+                Known::Other => return Ok(respond(Vec::new(), TokenResult::OtherRequest)),
                 Known::No => {}
             }
         }
@@ -82,7 +82,7 @@ impl Partition {
             }
         }
         if changes.len() < c.writes.len() {
-            return Ok(answer(results, TokenResult::New));
+            return Ok(respond(results, TokenResult::New));
         }
         let row_keys: BTreeSet<_> = changes
             .iter()
@@ -93,7 +93,7 @@ impl Partition {
                 status: WriteStatus::Malformed as i32,
                 ..WriteResult::default()
             };
-            return Ok(answer(vec![malformed; c.writes.len()], TokenResult::New));
+            return Ok(respond(vec![malformed; c.writes.len()], TokenResult::New));
         }
         let bytes: u64 = self.tables.values().map(Table::bytes).sum();
         if growth > 0 && bytes.saturating_add_signed(growth) > PARTITION_TABLES_BYTES_MAX {
@@ -101,7 +101,7 @@ impl Partition {
                 status: WriteStatus::TablesFull as i32,
                 ..WriteResult::default()
             };
-            return Ok(answer(vec![full; c.writes.len()], TokenResult::New));
+            return Ok(respond(vec![full; c.writes.len()], TokenResult::New));
         }
         for (id, change) in changes {
             let Some(table) = self.tables.get_mut(&id) else {
@@ -119,7 +119,7 @@ impl Partition {
         if !c.token.is_empty() {
             self.transactions.remember(self.at, c.token, c.fingerprint);
         }
-        Ok(answer(results, TokenResult::New))
+        Ok(respond(results, TokenResult::New))
     }
 
     /// The table, if its configuration has at least this version.

@@ -44,7 +44,7 @@ impl Partition {
     ) -> Result<outcome::Kind, Misconfigured> {
         let id = QueueId(c.topic);
         let at = self.at;
-        let answer = |status: PublishStatus, published| {
+        let respond = |status: PublishStatus, published| {
             outcome::Kind::Publish(PublishOutcome {
                 status: status.into(),
                 published,
@@ -55,7 +55,7 @@ impl Partition {
         };
         if c.fan_out_through != 0 {
             if topic.fan_outs.len() >= FAN_OUTS_MAX {
-                return Ok(answer(PublishStatus::Full, Vec::new()));
+                return Ok(respond(PublishStatus::Full, Vec::new()));
             }
             let stored = c
                 .messages
@@ -63,7 +63,7 @@ impl Partition {
                 .map(|message| topic.start_fan_out(at, message, c.fan_out_through, fx))
                 .collect();
             self.reschedule(id);
-            return Ok(answer(PublishStatus::Done, stored));
+            return Ok(respond(PublishStatus::Done, stored));
         }
         if c.version > topic.config.version {
             return Err(Misconfigured {
@@ -73,10 +73,10 @@ impl Partition {
             });
         }
         if c.version < topic.config.version {
-            return Ok(answer(PublishStatus::Stale, Vec::new()));
+            return Ok(respond(PublishStatus::Stale, Vec::new()));
         }
         if self.transfers.waiting() >= WAITING_ITEMS_MAX {
-            return Ok(answer(PublishStatus::Full, Vec::new()));
+            return Ok(respond(PublishStatus::Full, Vec::new()));
         }
         let out = &mut Out {
             transfers: &mut self.transfers,
@@ -86,7 +86,7 @@ impl Partition {
         let published = messages.map(|message| topic.publish(at, self.format, message, out));
         let published = published.collect();
         self.reschedule(id);
-        Ok(answer(PublishStatus::Done, published))
+        Ok(respond(PublishStatus::Done, published))
     }
 
     pub(super) fn continue_fan_out(

@@ -422,7 +422,7 @@ fn retried_proposal_returns_cached_outcomes() {
     let proposal = Proposal {
         origin: 77,
         sequence: 1,
-        answered_through: 0,
+        acknowledged_through: 0,
         commands,
     };
     let first = rig.propose(proposal.clone());
@@ -430,7 +430,7 @@ fn retried_proposal_returns_cached_outcomes() {
     assert_eq!(rig.counts(), (1, 2, 0));
     let next = Proposal {
         sequence: 2,
-        answered_through: 1,
+        acknowledged_through: 1,
         ..proposal.clone()
     };
     assert_ne!(rig.propose(next), first);

@@ -70,7 +70,7 @@ struct World {
     tokens: u64,
 }
 
-type Answer = Result<catalog_outcome::Kind, CommandError>;
+type CatalogResult = Result<catalog_outcome::Kind, CommandError>;
 
 impl World {
     fn new() -> Self {
@@ -84,7 +84,7 @@ impl World {
         }
     }
 
-    fn apply(&mut self, kind: catalog::Kind) -> Answer {
+    fn apply(&mut self, kind: catalog::Kind) -> CatalogResult {
         self.at_ms += 1;
         let at = Timestamp::from_millis(self.at_ms);
         let command = command::Kind::Catalog(Box::new(proto::Catalog { kind: Some(kind) }));
@@ -149,9 +149,9 @@ impl World {
             row: Some(row.clone()),
             if_version: 0,
         };
-        let answer = self.apply(catalog::Kind::SetTopic(set));
+        let result = self.apply(catalog::Kind::SetTopic(set));
         if is_taken {
-            assert_eq!(answer, Err(CommandError::TopicExists));
+            assert_eq!(result, Err(CommandError::TopicExists));
             return;
         }
         let row = TopicRow {
@@ -160,7 +160,7 @@ impl World {
             created_at: self.at_ms,
             ..row
         };
-        assert_eq!(answer, Ok(catalog_outcome::Kind::Topic(row.clone())));
+        assert_eq!(result, Ok(catalog_outcome::Kind::Topic(row.clone())));
         self.topics.push(row);
     }
 
@@ -189,14 +189,14 @@ impl World {
                 old.version
             },
         };
-        let answer = self.apply(catalog::Kind::SetTopic(set));
+        let result = self.apply(catalog::Kind::SetTopic(set));
         if is_stale {
-            assert_eq!(answer, Err(CommandError::Changed));
+            assert_eq!(result, Err(CommandError::Changed));
             return;
         }
         row.name = old.name;
         row.version += 1;
-        assert_eq!(answer, Ok(catalog_outcome::Kind::Topic(row.clone())));
+        assert_eq!(result, Ok(catalog_outcome::Kind::Topic(row.clone())));
         self.topics[index] = row;
     }
 
@@ -242,14 +242,14 @@ impl World {
                 ..Default::default()
             }),
         };
-        let answer = self.apply(catalog::Kind::SetSubscription(set));
+        let result = self.apply(catalog::Kind::SetSubscription(set));
         let Some(index) = self.topics.iter().position(|row| row.topic == topic) else {
-            assert_eq!(answer, Err(CommandError::NoSuchTopic));
+            assert_eq!(result, Err(CommandError::NoSuchTopic));
             return;
         };
         let alike = |old: &&SubscriptionRow| old.topic == topic && old.endpoint == row.endpoint;
         if let Some(old) = self.subscriptions.iter().find(alike) {
-            assert_eq!(answer, Ok(outcome_of(old, true)));
+            assert_eq!(result, Ok(outcome_of(old, true)));
             return;
         }
         self.topics[index].version += 1;
@@ -260,7 +260,7 @@ impl World {
             queue: if is_pushed { self.number() } else { 0 },
             ..row
         };
-        assert_eq!(answer, Ok(outcome_of(&row, false)));
+        assert_eq!(result, Ok(outcome_of(&row, false)));
         self.subscriptions.push(row);
     }
 
@@ -288,9 +288,9 @@ impl World {
             },
             delivery: None,
         };
-        let answer = self.apply(catalog::Kind::SetSubscription(set));
+        let result = self.apply(catalog::Kind::SetSubscription(set));
         if is_stale {
-            assert_eq!(answer, Err(CommandError::Changed));
+            assert_eq!(result, Err(CommandError::Changed));
             return;
         }
         row.endpoint = old.endpoint;
@@ -298,7 +298,7 @@ impl World {
         if is_replayed {
             row.replay = row.version;
         }
-        assert_eq!(answer, Ok(outcome_of(&row, false)));
+        assert_eq!(result, Ok(outcome_of(&row, false)));
         self.subscriptions[index] = row;
     }
 
@@ -311,12 +311,12 @@ impl World {
             subscription: old.subscription,
             if_version: if is_stale { old.version + 1 } else { 0 },
         };
-        let answer = self.apply(catalog::Kind::DropSubscription(drop));
+        let result = self.apply(catalog::Kind::DropSubscription(drop));
         if is_stale {
-            assert_eq!(answer, Err(CommandError::Changed));
+            assert_eq!(result, Err(CommandError::Changed));
             return;
         }
-        assert!(answer.is_ok());
+        assert!(result.is_ok());
         self.subscriptions.remove(index);
         self.touch(old.topic, true);
     }

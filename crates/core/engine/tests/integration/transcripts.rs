@@ -21,8 +21,8 @@ fn check(name: &str) {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        for answer in script.run(line) {
-            actual += &format!("  {answer}\n");
+        for output in script.run(line) {
+            actual += &format!("  {output}\n");
         }
     }
     if std::env::var_os("UPDATE").is_some() {

@@ -27,7 +27,7 @@ const WAITING_MAX: usize = 1_024;
 /// timers.
 const BATCH_WAIT: Duration = Duration::from_millis(1);
 
-pub(super) type Answer = Result<Vec<Outcome>, ProposeError>;
+pub(super) type ProposeResult = Result<Vec<Outcome>, ProposeError>;
 
 /// The proposals of one partition that are queued at its leader.
 #[derive(Default)]
@@ -53,13 +53,13 @@ impl State {
 
     /// Drops the proposals whose callers have given up.
     fn drop_abandoned(&mut self) {
-        self.waiting.retain(|waiting| !waiting.answer.is_closed());
+        self.waiting.retain(|waiting| !waiting.reply.is_closed());
     }
 }
 
 struct Waiting {
     proposal: Bytes,
-    answer: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<ProposeResult>,
 }
 
 impl Batches {
@@ -72,8 +72,8 @@ impl Batches {
     pub(super) fn join(
         &self,
         proposal: Bytes,
-    ) -> Result<(oneshot::Receiver<Answer>, bool), ProposeError> {
-        let (answer, outcomes) = oneshot::channel();
+    ) -> Result<(oneshot::Receiver<ProposeResult>, bool), ProposeError> {
+        let (reply, outcomes) = oneshot::channel();
         let mut state = self.state();
         if state.waiting.len() >= WAITING_MAX {
             // Without a quorum, proposals accumulate because callers time out and retry.
@@ -82,7 +82,7 @@ impl Batches {
         if state.waiting.len() >= WAITING_MAX {
             return Err(ProposeError::Unknown);
         }
-        state.waiting.push(Waiting { proposal, answer });
+        state.waiting.push(Waiting { proposal, reply });
         if state.has_enough() {
             self.more.notify_one();
         }
@@ -98,7 +98,7 @@ impl Batches {
     {
         loop {
             self.gather().await;
-            let (proposals, answers) = self.take();
+            let (proposals, replies) = self.take();
             let written = if proposals.is_empty() {
                 Ok(Vec::new())
             } else {
@@ -106,14 +106,14 @@ impl Batches {
             };
             match written {
                 Ok(outcomes) => {
-                    for (answer, outcomes) in answers.into_iter().zip(outcomes) {
+                    for (reply, outcomes) in replies.into_iter().zip(outcomes) {
                         // A caller that has timed out retries, and gets the same outcomes.
-                        let _ = answer.send(Ok(outcomes));
+                        let _ = reply.send(Ok(outcomes));
                     }
                 }
                 Err(error) => {
-                    for answer in answers {
-                        let _ = answer.send(Err(error.clone()));
+                    for reply in replies {
+                        let _ = reply.send(Err(error.clone()));
                     }
                 }
             }
@@ -141,7 +141,7 @@ impl Batches {
     }
 
     /// Takes the next entry's proposals, without those whose callers have given up.
-    fn take(&self) -> (Vec<Bytes>, Vec<oneshot::Sender<Answer>>) {
+    fn take(&self) -> (Vec<Bytes>, Vec<oneshot::Sender<ProposeResult>>) {
         let mut state = self.state();
         state.drop_abandoned();
         let mut bytes = 0;
@@ -153,7 +153,7 @@ impl Batches {
         let count = count.min(state.waiting.len());
         state.last_count = count;
         let taken = state.waiting.drain(..count);
-        taken.map(|w| (w.proposal, w.answer)).unzip()
+        taken.map(|w| (w.proposal, w.reply)).unzip()
     }
 }
 
@@ -182,7 +182,7 @@ mod tests {
         batches: Arc<Batches>,
         entries: mpsc::UnboundedReceiver<Vec<Bytes>>,
         written: mpsc::UnboundedSender<Vec<Bytes>>,
-        may_answer: Arc<tokio::sync::Semaphore>,
+        write_permits: Arc<tokio::sync::Semaphore>,
     }
 
     impl Rig {
@@ -192,21 +192,21 @@ mod tests {
                 batches: Arc::default(),
                 entries,
                 written,
-                may_answer: Arc::new(tokio::sync::Semaphore::new(0)),
+                write_permits: Arc::new(tokio::sync::Semaphore::new(0)),
             }
         }
 
-        fn propose(&self, name: u8) -> oneshot::Receiver<Answer> {
+        fn propose(&self, name: u8) -> oneshot::Receiver<ProposeResult> {
             let (outcomes, must_run) = self.batches.join(Bytes::from(vec![name])).unwrap();
             if must_run {
                 let batches = self.batches.clone();
-                let (written, may_answer) = (self.written.clone(), self.may_answer.clone());
+                let (written, write_permits) = (self.written.clone(), self.write_permits.clone());
                 tokio::spawn(async move {
                     let write = |proposals: Vec<Bytes>| {
                         written.send(proposals.clone()).unwrap();
-                        let may_answer = may_answer.clone();
+                        let write_permits = write_permits.clone();
                         async move {
-                            may_answer.acquire().await.unwrap().forget();
+                            write_permits.acquire().await.unwrap().forget();
                             Ok(proposals.iter().map(|p| vec![outcome_of(p)]).collect())
                         }
                     };
@@ -229,10 +229,10 @@ mod tests {
         let first = rig.propose(1);
         assert_eq!(rig.entry().await, [1], "a single proposal does not linger");
         let (second, third) = (rig.propose(11), rig.propose(2));
-        rig.may_answer.add_permits(2);
+        rig.write_permits.add_permits(2);
         assert_eq!(rig.entry().await, [11, 2]);
-        for (name, answer) in [(1, first), (11, second), (2, third)] {
-            let outcomes = answer.await.unwrap().unwrap();
+        for (name, reply) in [(1, first), (11, second), (2, third)] {
+            let outcomes = reply.await.unwrap().unwrap();
             assert_eq!(outcomes, [outcome_of(&Bytes::from(vec![name]))]);
         }
         assert_eq!(begun.elapsed(), Duration::ZERO);
@@ -241,7 +241,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn entry_lingers_briefly_for_the_previous_batch_size() {
         let mut rig = Rig::new();
-        rig.may_answer.add_permits(9);
+        rig.write_permits.add_permits(9);
         let begun = Instant::now();
         let _first = rig.propose(1);
         let _second = rig.propose(2);
@@ -270,7 +270,7 @@ mod tests {
         assert_eq!(rig.entry().await, [1]);
         drop(rig.propose(2));
         let third = rig.propose(3);
-        rig.may_answer.add_permits(2);
+        rig.write_permits.add_permits(2);
         assert_eq!(rig.entry().await, [3]);
         third.await.unwrap().unwrap();
         drop(rig.propose(4));

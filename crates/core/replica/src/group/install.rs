@@ -28,8 +28,8 @@ impl Group {
         if !self.guard.admits(&append) {
             return Err("the snapshot lacks entries that this replica has committed".to_owned());
         }
-        let answer = self.raft.append_entries(append).await;
-        match answer.map_err(|e| e.to_string())? {
+        let response = self.raft.append_entries(append).await;
+        match response.map_err(|e| e.to_string())? {
             AppendEntriesResponse::Conflict => {}
             AppendEntriesResponse::HigherVote(higher) => return Ok(higher),
             AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {

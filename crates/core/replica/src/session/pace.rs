@@ -148,7 +148,7 @@ impl Pace {
     }
 
     /// Records the response to a request with entries, and whether they were committed before it arrived.
-    pub(super) fn answered(&mut self, is_overtaken: bool) {
+    pub(super) fn record_response(&mut self, is_overtaken: bool) {
         self.overtaken = if is_overtaken {
             (self.overtaken + 2).min(OVERTAKEN_SCORE + 1)
         } else {
@@ -205,8 +205,8 @@ mod tests {
 
     fn trailing() -> (Pace, Instant) {
         let (mut pace, now) = after(3 * MS, CROWD);
-        pace.answered(true);
-        pace.answered(true);
+        pace.record_response(true);
+        pace.record_response(true);
         let pause = pace.sent(&request_of(0, 1..2, CROWD), now + 3 * MS);
         assert_eq!(pause, Some(TRAIL_PAUSE_MAX));
         (pace, now + 15 * MS)
@@ -238,15 +238,15 @@ mod tests {
 
     #[test]
     fn follower_is_not_batched_unless_slow_and_heavily_loaded() {
-        for (bytes, answers) in [
+        for (bytes, responses) in [
             (CROWD, &[true, false, false, true, false, false, true][..]),
             (100, &[true; 7]),
             (CROWD_BYTES.end, &[true; 7]),
         ] {
             let (mut pace, mut now) = after(3 * MS, bytes);
-            for is_overtaken in answers {
+            for is_overtaken in responses {
                 now += 3 * MS;
-                pace.answered(*is_overtaken);
+                pace.record_response(*is_overtaken);
                 assert_eq!(pace.sent(&request_of(0, 1..2, bytes), now), None);
             }
         }
@@ -256,8 +256,8 @@ mod tests {
     fn small_entries_get_larger_batches() {
         for (bytes, pause) in [(32 * 1024, 8 * MS), (33 * 1024, 4 * MS)] {
             let (mut pace, now) = after(MS, bytes);
-            pace.answered(true);
-            pace.answered(true);
+            pace.record_response(true);
+            pace.record_response(true);
             for request in [request_of(0, 1..2, bytes), request_of(4, 2..6, bytes)] {
                 assert_eq!(pace.sent(&request, now + MS), Some(pause));
             }
@@ -269,8 +269,8 @@ mod tests {
         let (mut first, _) = trailing();
         let (mut second, now) = after(3 * MS, CROWD);
         second.seat = first.seat.clone();
-        second.answered(true);
-        second.answered(true);
+        second.record_response(true);
+        second.record_response(true);
         let entry = request_of(0, 1..2, CROWD);
         assert_eq!(second.sent(&entry, now + 3 * MS), None);
         assert_eq!(first.sent(&request(1, 0), now + 5 * MS), None);
@@ -282,8 +282,8 @@ mod tests {
         let (mut pace, now) = after(3 * MS, CROWD);
         let disk = Slowness::default();
         pace.seat = Seat::new(disk.clone());
-        pace.answered(true);
-        pace.answered(true);
+        pace.record_response(true);
+        pace.record_response(true);
         let entry = request_of(0, 1..2, CROWD);
         disk.set(true);
         assert_eq!(pace.sent(&entry, now + 3 * MS), None);

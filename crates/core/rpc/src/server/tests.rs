@@ -209,14 +209,14 @@ async fn oversized_body_returns_error_and_oversized_message_closes_link() {
         ..frame(1, FrameKind::Call)
     };
     raw.send(vec![large(BODY_BYTES_MAX + 1)]).await;
-    let answer = raw.next().await.expect("frames");
-    assert_eq!(answer.len(), 1);
+    let response = raw.next().await.expect("frames");
+    assert_eq!(response.len(), 1);
     assert_eq!(
-        (answer[0].kind(), answer[0].method),
+        (response[0].kind(), response[0].method),
         (FrameKind::Error, code::TOO_LARGE)
     );
     assert_eq!(
-        answer[0].body,
+        response[0].body,
         "the RPC request body exceeds the size limit"
     );
     raw.echoes(2).await;
@@ -241,8 +241,8 @@ async fn invalid_http2_closes_only_its_own_connection() {
         // The server may hang up before it has read everything.
         let _ = raw.write_all(bytes).await;
         let _ = raw.shutdown().await;
-        let mut answer = Vec::new();
-        let ended = tokio::time::timeout(PATIENCE, raw.read_to_end(&mut answer)).await;
+        let mut response = Vec::new();
+        let ended = tokio::time::timeout(PATIENCE, raw.read_to_end(&mut response)).await;
         assert!(ended.is_ok(), "the connection is still open");
     }
     good.echoes(1).await;
@@ -252,8 +252,8 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// Waits until the server closes the connection.
 async fn ends(mut raw: TcpStream) {
-    let mut answer = Vec::new();
-    let ended = tokio::time::timeout(PATIENCE, raw.read_to_end(&mut answer)).await;
+    let mut response = Vec::new();
+    let ended = tokio::time::timeout(PATIENCE, raw.read_to_end(&mut response)).await;
     assert!(ended.is_ok(), "the connection is still open");
 }
 

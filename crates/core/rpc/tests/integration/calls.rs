@@ -16,8 +16,8 @@ async fn calls_succeed_in_every_class() {
     for class in Class::ALL {
         for method in [ECHO, LATER] {
             let body = Bytes::from_static(b"water");
-            let answer = peer.call(class, method, 3, body.clone(), PATIENCE).await;
-            assert_eq!(answer, Ok(body));
+            let response = peer.call(class, method, 3, body.clone(), PATIENCE).await;
+            assert_eq!(response, Ok(body));
         }
         let who = peer.call(class, WHO, 0, Bytes::new(), PATIENCE).await;
         let wanted = format!("Caller {{ node: NodeId(41), cluster: 9, class: {class:?} }}");
@@ -30,19 +30,19 @@ async fn handler_errors_and_panics_return_remote_errors() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let body = Bytes::from_static(b"no such shard");
-    let answer = peer.call(Class::Request, FAIL, 0, body, PATIENCE).await;
+    let response = peer.call(Class::Request, FAIL, 0, body, PATIENCE).await;
     let wanted = CallError::Remote(RemoteError::new(7, "no such shard"));
-    assert_eq!(answer, Err(wanted));
+    assert_eq!(response, Err(wanted));
     for method in [PANIC, PANIC_LATER] {
-        let answer = peer
+        let response = peer
             .call(Class::Request, method, 0, Bytes::new(), PATIENCE)
             .await;
         let wanted = RemoteError::new(code::HANDLER_FAILED, "the RPC request handler failed");
-        assert_eq!(answer, Err(CallError::Remote(wanted)));
+        assert_eq!(response, Err(CallError::Remote(wanted)));
     }
     let body = Bytes::from_static(b"still here");
-    let answer = peer.call(Class::Request, ECHO, 0, body.clone(), PATIENCE);
-    assert_eq!(answer.await, Ok(body));
+    let response = peer.call(Class::Request, ECHO, 0, body.clone(), PATIENCE);
+    assert_eq!(response.await, Ok(body));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,8 +50,8 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let largest = Bytes::from(vec![5; BODY_BYTES_MAX]);
-    let answer = peer.call(Class::Bulk, ECHO, 0, largest.clone(), PATIENCE);
-    assert!(answer.await == Ok(largest));
+    let response = peer.call(Class::Bulk, ECHO, 0, largest.clone(), PATIENCE);
+    assert!(response.await == Ok(largest));
 
     let bytes = BODY_BYTES_MAX + 1;
     let larger = Bytes::from(vec![5; bytes]);
@@ -64,10 +64,10 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
     assert_eq!(error.to_string(), words);
 
     let size = u32::try_from(bytes).expect("fits");
-    let answer = peer.call(Class::Bulk, GROW, size, Bytes::new(), PATIENCE);
+    let response = peer.call(Class::Bulk, GROW, size, Bytes::new(), PATIENCE);
     let words = "the RPC response (16777217 bytes) exceeds the limit of 16777216 bytes";
     let wanted = RemoteError::new(code::TOO_LARGE, words);
-    assert_eq!(answer.await, Err(CallError::Remote(wanted)));
+    assert_eq!(response.await, Err(CallError::Remote(wanted)));
 
     let (sender, mut receiver) = peer
         .open(Class::Bulk, STREAM_ECHO, 0)
@@ -96,19 +96,19 @@ async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
                 let (peer, method) = (&peer, [ECHO, LATER][number as usize % 2]);
                 async move {
                     let body = Bytes::copy_from_slice(&number.to_be_bytes());
-                    let answer = peer
+                    let response = peer
                         .call(class, method, number, body.clone(), PATIENCE)
                         .await;
-                    (body, answer)
+                    (body, response)
                 }
             })
             .collect();
-        let mut answered = 0;
-        while let Some((body, answer)) = calls.next().await {
-            match answer {
-                Ok(answer) => {
-                    assert_eq!(answer, body);
-                    answered += 1;
+        let mut completed = 0;
+        while let Some((body, response)) = calls.next().await {
+            match response {
+                Ok(response) => {
+                    assert_eq!(response, body);
+                    completed += 1;
                 }
                 Err(CallError::Overloaded) => assert_eq!(class, Class::Request),
                 Err(error) => panic!("{error}"),
@@ -119,7 +119,7 @@ async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
         } else {
             10_000
         };
-        assert!(answered >= least, "{answered} of {class:?}");
+        assert!(completed >= least, "{completed} of {class:?}");
     }
 }
 
@@ -135,20 +135,20 @@ async fn calls_beyond_the_in_flight_limit_return_overloaded() {
         .collect();
     let mut overloaded = 0;
     while overloaded < 100 {
-        let answer = calls.next().await;
-        assert_eq!(answer, Some(Err(CallError::Overloaded)));
+        let response = calls.next().await;
+        assert_eq!(response, Some(Err(CallError::Overloaded)));
         overloaded += 1;
     }
     tokio::select! {
-        answer = calls.next() => panic!("{answer:?}"),
+        response = calls.next() => panic!("{response:?}"),
         () = handler.until_stalled(CALLS_MAX) => {}
     }
     // Dropping the calls cancels them at the peer.
     drop(calls);
     handler.until_stalled(0).await;
     assert_eq!(handler.stalled_max.load(Ordering::Relaxed), CALLS_MAX);
-    let answer = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
-    assert_eq!(answer.await, Ok(Bytes::new()));
+    let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+    assert_eq!(response.await, Ok(Bytes::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -159,8 +159,8 @@ async fn timed_out_call_is_cancelled_on_the_peer() {
     let short = Duration::from_millis(50);
     let first = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
     assert_eq!(first.await, Ok(Bytes::new()));
-    let answer = peer.call(Class::Request, STALL, 0, Bytes::new(), short);
-    assert_eq!(answer.await, Err(CallError::TimedOut));
+    let response = peer.call(Class::Request, STALL, 0, Bytes::new(), short);
+    assert_eq!(response.await, Err(CallError::TimedOut));
     handler.until_stalled(0).await;
 }
 
@@ -177,8 +177,8 @@ async fn bulk_traffic_does_not_block_raft_calls() {
     assert!(first.is_ok());
     let raft = async {
         for _ in 0..20 {
-            let answer = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
-            assert_eq!(answer.await, Ok(Bytes::new()));
+            let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+            assert_eq!(response.await, Ok(Bytes::new()));
         }
     };
     tokio::pin!(raft);
@@ -186,7 +186,7 @@ async fn bulk_traffic_does_not_block_raft_calls() {
         tokio::select! {
             biased;
             () = &mut raft => break,
-            answer = bulk.next() => assert!(answer.is_some_and(|answer| answer.is_ok())),
+            response = bulk.next() => assert!(response.is_some_and(|response| response.is_ok())),
         }
     }
     assert!(

@@ -27,16 +27,16 @@ async fn killed_server_fails_calls_and_streams_immediately() {
         handler.until_stalled(3).await;
         node.kill();
     };
-    let (answers, ()) = tokio::join!(calls, kill);
+    let (responses, ()) = tokio::join!(calls, kill);
     let unreachable = Err(CallError::Unreachable { sent: true });
     let wanted = (unreachable.clone(), unreachable.clone(), unreachable);
-    assert_eq!(answers, wanted);
+    assert_eq!(responses, wanted);
     assert_eq!(receiver.next().await, None);
     assert_eq!(sender.send(Bytes::new()).await, Err(Closed::Ended));
     until_state(&peer, PeerState::Refused).await;
 
-    let answer = call(Class::Raft).await;
-    assert_eq!(answer, Err(CallError::Unreachable { sent: false }));
+    let response = call(Class::Raft).await;
+    assert_eq!(response, Err(CallError::Unreachable { sent: false }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -44,21 +44,21 @@ async fn peer_reconnects_after_server_restart() {
     let node = Node::new(Handler::new()).await;
     let addr = node.addr;
     let peer = peers().get(&addr.to_string());
-    let answer = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
-    assert_eq!(answer.await, Ok(Bytes::new()));
+    let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+    assert_eq!(response.await, Ok(Bytes::new()));
     node.kill();
     until_state(&peer, PeerState::Refused).await;
     let _node = Node::start(addr, Handler::new()).await;
     until_state(&peer, PeerState::Up).await;
-    let answer = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
-    assert_eq!(answer.await, Ok(Bytes::new()));
+    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+    assert_eq!(response.await, Ok(Bytes::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_call_to_closed_port_returns_unreachable() {
     let peer = peers().get(&closed_port().await.to_string());
-    let answer = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
-    assert_eq!(answer.await, Err(CallError::Unreachable { sent: false }));
+    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+    assert_eq!(response.await, Err(CallError::Unreachable { sent: false }));
     assert_eq!(*peer.state().borrow(), PeerState::Refused);
     let opened = peer.open(Class::Bulk, STREAM_ECHO, 0).await;
     assert!(matches!(
@@ -75,8 +75,8 @@ async fn server_that_accepts_but_never_responds_is_silent() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
     let peer = peers().get(&listener.local_addr().expect("addr").to_string());
     let at = Instant::now();
-    let answer = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
-    assert_eq!(answer.await, Err(CallError::Unreachable { sent: false }));
+    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+    assert_eq!(response.await, Err(CallError::Unreachable { sent: false }));
     assert_eq!(*peer.state().borrow(), PeerState::Silent);
     let took = at.elapsed();
     assert!(took >= Duration::from_millis(600), "{took:?}");
@@ -98,10 +98,10 @@ async fn paused_peer_is_silent_until_it_responds_again() {
             proxy.paused.send_replace(false);
             took
         };
-        let (answer, took) = tokio::join!(call, silence);
+        let (response, took) = tokio::join!(call, silence);
         assert!(took >= Duration::from_millis(300), "{took:?}");
         // The call in flight completes late, and the peer is up again.
-        assert_eq!(answer, Ok(Bytes::new()));
+        assert_eq!(response, Ok(Bytes::new()));
         until_state(&peer, PeerState::Up).await;
     }
 }
@@ -128,8 +128,8 @@ async fn shutdown_closes_links_without_waiting_for_stalled_calls() {
         handler.until_stalled(1).await;
         node.stop().await;
     };
-    let (answer, ()) = tokio::join!(stalled, stop);
-    assert_eq!(answer, Err(CallError::Unreachable { sent: true }));
+    let (response, ()) = tokio::join!(stalled, stop);
+    assert_eq!(response, Err(CallError::Unreachable { sent: true }));
     until_state(&peer, PeerState::Refused).await;
     handler.until_stalled(0).await;
 }
@@ -146,13 +146,13 @@ async fn removing_a_peer_fails_its_calls() {
         handler.until_stalled(1).await;
         peers.forget(&address);
     };
-    let (answer, ()) = tokio::join!(stalled, forget);
-    assert_eq!(answer, Err(CallError::Unreachable { sent: true }));
+    let (response, ()) = tokio::join!(stalled, forget);
+    assert_eq!(response, Err(CallError::Unreachable { sent: true }));
     until_state(&peer, PeerState::Unreachable).await;
     handler.until_stalled(0).await;
     let again = peers.get(&address);
-    let answer = again.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
-    assert_eq!(answer.await, Ok(Bytes::new()));
+    let response = again.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+    assert_eq!(response.await, Ok(Bytes::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

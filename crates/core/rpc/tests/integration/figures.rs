@@ -29,8 +29,8 @@ async fn calls(peer: &Peer, method: u32, bytes: usize, at_once: usize, total: us
     let (started, cpu) = (Instant::now(), cpu_secs());
     let mut waiting: FuturesUnordered<_> = (0..at_once).map(|_| call()).collect();
     for number in 0..total {
-        let answer = waiting.next().await.expect("a call");
-        assert_eq!(answer.expect("a response").len(), bytes);
+        let response = waiting.next().await.expect("a call");
+        assert_eq!(response.expect("a response").len(), bytes);
         if number + at_once < total {
             waiting.push(call());
         }
@@ -89,8 +89,8 @@ async fn raft_beside_bulk(peer: &Peer) {
     let mut took = Vec::new();
     for _ in 0..2_000 {
         let started = Instant::now();
-        let answer = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
-        assert_eq!(answer.await, Ok(Bytes::new()));
+        let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+        assert_eq!(response.await, Ok(Bytes::new()));
         took.push(started.elapsed());
     }
     bulk.abort();

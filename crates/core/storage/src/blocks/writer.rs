@@ -117,11 +117,11 @@ fn fail(shared: &Shared, e: &io::Error, waiting: Vec<SyncRequest>) {
         std::mem::take(&mut index.syncs)
     };
     for requests in [waiting, more] {
-        answer(requests, || Err(io::Error::other(e.to_string())));
+        reply(requests, || Err(io::Error::other(e.to_string())));
     }
 }
 
-fn answer(requests: Vec<SyncRequest>, result: impl Fn() -> io::Result<()>) {
+fn reply(requests: Vec<SyncRequest>, result: impl Fn() -> io::Result<()>) {
     for request in requests {
         // The caller waits without a timeout, so this fails only if its thread has died.
         let _gone = request.done.send(result());
@@ -194,7 +194,7 @@ impl Writer {
             .try_for_each(|r| self.write_all(r))
             .and_then(|()| self.sync_dirty());
         match result {
-            Ok(()) => answer(requests, || Ok(())),
+            Ok(()) => reply(requests, || Ok(())),
             Err(_) => self.waiting = requests,
         }
         result

@@ -43,7 +43,7 @@ impl Slowness {
 
 /// The recent write timing of a partition.
 struct Habit {
-    answered_at: Instant,
+    completed_at: Instant,
     /// Moving average of the time from a completed write to the partition's next operation.
     pause: Duration,
 }
@@ -90,14 +90,14 @@ impl Pace {
         let pause_max = 2 * sync;
         for (partition, queued_at) in queued {
             let habit = self.habits.entry(partition).or_insert(Habit {
-                answered_at: now,
+                completed_at: now,
                 pause: pause_max,
             });
             // Only a partition's first operation in a batch ends a pause.
-            if habit.answered_at < now {
-                let pause = queued_at.saturating_duration_since(habit.answered_at);
+            if habit.completed_at < now {
+                let pause = queued_at.saturating_duration_since(habit.completed_at);
                 habit.pause = (3 * habit.pause + pause.min(pause_max)) / 4;
-                habit.answered_at = now;
+                habit.completed_at = now;
                 // Waiting longer would cost the others as much as it saves this one.
                 if habit.pause < (sync * 4 / 5).min(WAIT_MAX) {
                     self.expected.insert(partition);
@@ -105,7 +105,7 @@ impl Pace {
             }
         }
         self.habits
-            .retain(|_, habit| now - habit.answered_at < FORGET_SYNCS * sync);
+            .retain(|_, habit| now - habit.completed_at < FORGET_SYNCS * sync);
         self.until = Some(now + sync.min(WAIT_MAX));
     }
 

@@ -31,7 +31,7 @@ struct ReadRequest {
     region: u64,
     range: Range<u64>,
     max_bytes: usize,
-    answer: SyncSender<io::Result<Vec<LogEntry>>>,
+    reply: SyncSender<io::Result<Vec<LogEntry>>>,
 }
 
 /// Handles of the threads.
@@ -124,12 +124,12 @@ impl Threads {
         max_bytes: usize,
     ) -> io::Result<Vec<LogEntry>> {
         let gone = || io::Error::other("the Raft log reader has stopped");
-        let (answer, result) = sync_channel(1);
+        let (reply, result) = sync_channel(1);
         let request = ReadRequest {
             region,
             range,
             max_bytes,
-            answer,
+            reply,
         };
         self.reads
             .as_ref()
@@ -163,7 +163,7 @@ fn serve_reads(shared: &Shared, requests: &Receiver<ReadRequest>) {
             region,
             range,
             max_bytes,
-            answer,
+            reply,
         } = request;
         let end = range.end.min(range.start.saturating_add(READ_ENTRIES_MAX));
         let mut records: Vec<Record> = Vec::new();
@@ -196,7 +196,7 @@ fn serve_reads(shared: &Shared, requests: &Receiver<ReadRequest>) {
             )),
         };
         // The caller waits without a timeout, so this fails only if its thread has died.
-        let _gone = answer.send(result);
+        let _gone = reply.send(result);
     }
 }
 

@@ -206,21 +206,21 @@ fn whole(first: Bytes, rest: Vec<Bytes>) -> HttpResponse {
 
 /// A streaming response.
 pub fn stream(frames: Frames, content_type: &'static str, request_id: &UuidText) -> HttpResponse {
-    let mut answer = Response::new(ResponseBody::Stream(frames));
-    let headers = answer.headers_mut();
+    let mut response = Response::new(ResponseBody::Stream(frames));
+    let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     if let Ok(id) = HeaderValue::from_str(request_id.as_str()) {
         headers.insert(REQUEST_ID, id);
     }
-    answer
+    response
 }
 
 /// Attaches a memory reservation, which is released once the response is sent.
-pub fn holding(mut answer: HttpResponse, share: Option<Share>) -> HttpResponse {
-    if let (ResponseBody::Whole(pieces), Some(share)) = (answer.body_mut(), share) {
+pub fn holding(mut response: HttpResponse, share: Option<Share>) -> HttpResponse {
+    if let (ResponseBody::Whole(pieces), Some(share)) = (response.body_mut(), share) {
         pieces.hold(share);
     }
-    answer
+    response
 }
 
 /// Counts a response against an account's byte rate. A stream is slowed to that rate.
@@ -233,37 +233,39 @@ pub fn meter(response: &mut HttpResponse, quotas: &Quotas, account: AccountId) {
 
 /// Attaches a guard that keeps the request in flight while the response streams, so that its connection does not count
 /// as idle.
-pub fn of_request(mut answer: HttpResponse, under_way: impl Any + Send + Sync) -> HttpResponse {
-    if let ResponseBody::Stream(frames) = answer.body_mut() {
+pub fn of_request(mut response: HttpResponse, under_way: impl Any + Send + Sync) -> HttpResponse {
+    if let ResponseBody::Stream(frames) = response.body_mut() {
         frames.under_way = Some(Box::new(under_way));
     }
-    answer
+    response
 }
 
 /// Splits the body into HTTP/2 frames. `on_progress` is called whenever the connection accepts a chunk.
-pub fn in_frames(mut answer: HttpResponse, on_progress: fn()) -> HttpResponse {
-    if let ResponseBody::Whole(pieces) = answer.body_mut() {
+pub fn in_frames(mut response: HttpResponse, on_progress: fn()) -> HttpResponse {
+    if let ResponseBody::Whole(pieces) = response.body_mut() {
         pieces.piece_bytes_max = H2_PIECE_BYTES_MAX;
         pieces.on_progress = on_progress;
     }
-    answer
+    response
 }
 
 /// Converts the response to a GET into the response to a HEAD.
-pub fn head_of(answer: HttpResponse) -> HttpResponse {
-    let bytes = answer.body().size_hint().exact();
-    let mut answer = answer.map(|_| ResponseBody::Whole(Pieces::new(Bytes::new(), Vec::new())));
+pub fn head_of(response: HttpResponse) -> HttpResponse {
+    let bytes = response.body().size_hint().exact();
+    let mut response = response.map(|_| ResponseBody::Whole(Pieces::new(Bytes::new(), Vec::new())));
     if let Some(bytes) = bytes {
-        let headers = answer.headers_mut();
+        let headers = response.headers_mut();
         headers.insert(header::CONTENT_LENGTH, HeaderValue::from(bytes));
     }
-    answer
+    response
 }
 
 /// Adds the body's checksum, with which DynamoDB clients detect a corrupt response.
-pub fn checked(mut answer: HttpResponse, crc32: u32) -> HttpResponse {
-    answer.headers_mut().insert(CRC32, HeaderValue::from(crc32));
-    answer
+pub fn checked(mut response: HttpResponse, crc32: u32) -> HttpResponse {
+    response
+        .headers_mut()
+        .insert(CRC32, HeaderValue::from(crc32));
+    response
 }
 
 const SMITHY_PROTOCOL: HeaderName = HeaderName::from_static("smithy-protocol");
@@ -273,10 +275,10 @@ const QUERY_ERROR: HeaderName = HeaderName::from_static("x-amzn-query-error");
 
 /// A response in one of AWS's protocols.
 pub fn encoded(encoded: Encoded, request_id: &UuidText) -> HttpResponse {
-    let mut answer = whole(encoded.body, encoded.rest);
-    *answer.status_mut() =
+    let mut response = whole(encoded.body, encoded.rest);
+    *response.status_mut() =
         StatusCode::from_u16(encoded.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let headers = answer.headers_mut();
+    let headers = response.headers_mut();
     headers.insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static(encoded.content_type),
@@ -298,15 +300,15 @@ pub fn encoded(encoded: Encoded, request_id: &UuidText) -> HttpResponse {
     {
         headers.insert(QUERY_ERROR, error);
     }
-    answer
+    response
 }
 
 /// Closes the connection after the response, because the rest of the request will not be read.
-pub fn closing(mut answer: HttpResponse) -> HttpResponse {
-    answer
+pub fn closing(mut response: HttpResponse) -> HttpResponse {
+    response
         .headers_mut()
         .insert(header::CONNECTION, HeaderValue::from_static("close"));
-    answer
+    response
 }
 
 /// The media type of plain text pages.
@@ -318,12 +320,12 @@ pub fn page(
     content_type: &'static str,
     text: impl Into<Bytes>,
 ) -> HttpResponse {
-    let mut answer = whole(text.into(), Vec::new());
-    *answer.status_mut() = status;
-    answer
+    let mut response = whole(text.into(), Vec::new());
+    *response.status_mut() = status;
+    response
         .headers_mut()
         .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    answer
+    response
 }
 
 /// An error of an endpoint outside AWS's protocols.

@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::pool::{Http1Connection, Http2Connection};
 use super::{Call, Endpoint};
 use crate::guard::{Guard, NoAddress, Origin};
-use crate::limits::{ADDRESS_HEAD_START, ANSWER_HEADERS_MAX, PING_ANSWER_MAX, PING_EVERY};
+use crate::limits::{ADDRESS_HEAD_START, PING_EVERY, PING_TIMEOUT, RESPONSE_HEADERS_MAX};
 
 /// The root certificates for verifying servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -319,7 +319,7 @@ async fn handshake_http1(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
 ) -> Result<Http1Connection, ConnectError> {
     let (sender, connection) = http1::Builder::new()
-        .max_headers(ANSWER_HEADERS_MAX)
+        .max_headers(RESPONSE_HEADERS_MAX)
         .handshake(TokioIo::new(stream))
         .await
         .map_err(|error| handshake_failed(call, error))?;
@@ -338,7 +338,7 @@ async fn handshake_http2(
     let (sender, connection) = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
-        .keep_alive_timeout(PING_ANSWER_MAX)
+        .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true)
         .handshake(TokioIo::new(stream))
         .await
@@ -428,7 +428,7 @@ mod tests {
         };
         let (ours, _theirs) = tokio::io::duplex(64 * 1024);
         let shared = handshake_http2(&call, ours).await.unwrap();
-        let most = PING_EVERY + 2 * PING_ANSWER_MAX;
+        let most = PING_EVERY + 2 * PING_TIMEOUT;
         tokio::time::timeout(most, shared._task)
             .await
             .unwrap()

@@ -35,7 +35,7 @@ use self::pool::{Key, Pool};
 use crate::guard::{Guard, Origin};
 use crate::handover;
 use crate::limits::{
-    ANSWER_BYTES_MAX, ATTEMPT_TIME_MAX, CROSSING_TIME_MAX, RETRY_AFTER_MAX,
+    ATTEMPT_TIME_MAX, CROSSING_TIME_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_MAX,
     UPLOAD_BYTES_PER_SEC_MIN,
 };
 use crate::report::Report;
@@ -74,18 +74,18 @@ pub struct Call<'a> {
 
 /// The response to a [`Call`].
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct CallResponse {
     /// The status.
     pub status: StatusCode,
     /// The headers.
     pub headers: HeaderMap,
-    /// The body, truncated to the caller's limit, which defaults to [`ANSWER_BYTES_MAX`].
+    /// The body, truncated to the caller's limit, which defaults to [`RESPONSE_BYTES_MAX`].
     pub body: Bytes,
     /// When the response arrived.
     pub received_at: SystemTime,
 }
 
-impl Answer {
+impl CallResponse {
     /// The body as text, for display.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
@@ -193,7 +193,7 @@ pub struct ClientSettings {
 /// Replaces the network for a [`Client`]'s HTTP requests, as the simulator does.
 pub trait Transport: std::fmt::Debug + Send + Sync {
     /// Sends a request. The client applies its timeout and its concurrency limits.
-    fn send<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<Answer, CallError>>;
+    fn send<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<CallResponse, CallError>>;
 }
 
 /// An HTTP client. Cheap to clone.
@@ -303,9 +303,9 @@ impl Client {
 
     /// Sends a request and reads its response. Dropping the future closes the connection.
     #[boxed]
-    pub async fn call<'a>(&'a self, call: Call<'a>) -> Result<Answer, CallError> {
+    pub async fn call<'a>(&'a self, call: Call<'a>) -> Result<CallResponse, CallError> {
         let time = self.0.attempt_time;
-        self.call_within(call, time, ANSWER_BYTES_MAX).await
+        self.call_within(call, time, RESPONSE_BYTES_MAX).await
     }
 
     /// Like [`Self::call`], with a custom timeout and response size limit, for endpoints that process the request
@@ -315,16 +315,16 @@ impl Client {
         &'a self,
         call: Call<'a>,
         limit: Duration,
-        answer_bytes_max: usize,
-    ) -> Result<Answer, CallError> {
+        response_bytes_max: usize,
+    ) -> Result<CallResponse, CallError> {
         let _permit = self
             .0
             .sockets
             .acquire(call.endpoint.host(), call.standing)
             .await?;
-        let download = Download::new(answer_bytes_max);
-        let answer = tokio::time::timeout(limit, self.exchange(&call, &download)).await;
-        answer.map_err(|_| timed_out(&call, limit))?
+        let download = Download::new(response_bytes_max);
+        let response = tokio::time::timeout(limit, self.exchange(&call, &download)).await;
+        response.map_err(|_| timed_out(&call, limit))?
     }
 
     /// Sends a request over a link that may be slow. The timeout grows with the request's size, and restarts while the
@@ -333,24 +333,28 @@ impl Client {
     pub async fn transfer<'a>(
         &'a self,
         call: Call<'a>,
-        answer_bytes_max: usize,
-    ) -> Result<Answer, CallError> {
+        response_bytes_max: usize,
+    ) -> Result<CallResponse, CallError> {
         let upload = Duration::from_secs((call.body.len() / UPLOAD_BYTES_PER_SEC_MIN) as u64);
         let (limit, download) = (
             self.0.attempt_time + upload,
-            Download::new(answer_bytes_max),
+            Download::new(response_bytes_max),
         );
         let mut exchange = std::pin::pin!(self.exchange(&call, &download));
         loop {
             match tokio::time::timeout(limit, &mut exchange).await {
-                Ok(answer) => return answer,
+                Ok(response) => return response,
                 Err(_) if download.has_progressed.swap(false, Relaxed) => {}
                 Err(_) => return Err(timed_out(&call, limit)),
             }
         }
     }
 
-    async fn exchange(&self, call: &Call<'_>, download: &Download) -> Result<Answer, CallError> {
+    async fn exchange(
+        &self,
+        call: &Call<'_>,
+        download: &Download,
+    ) -> Result<CallResponse, CallError> {
         if let Some(transport) = &self.1 {
             return transport.send(call).await;
         }
@@ -364,14 +368,16 @@ impl Client {
         &self,
         call: &Call<'_>,
         download: &Download,
-    ) -> Result<Answer, CallError> {
+    ) -> Result<CallResponse, CallError> {
         let key = Key::of(call);
         if let Some(mut kept) = self.0.pool.take(&key)
             && kept.sender.ready().await.is_ok()
         {
             let begun = Instant::now();
             match sent(kept.sender.try_send_request(request(call)?)).await {
-                Ok(answer) => return self.read_http1(call, key, kept, (answer, download)).await,
+                Ok(response) => {
+                    return self.read_http1(call, key, kept, (response, download)).await;
+                }
                 Err(error) if !has_crossed(&error, begun) => {
                     return Err(broken(call, error.into_error()));
                 }
@@ -379,9 +385,9 @@ impl Client {
             }
         }
         let mut open = self.0.connector.http1(call, &self.0.guard).await?;
-        let answer = sent(open.sender.try_send_request(request(call)?)).await;
-        let answer = answer.map_err(|error| broken(call, error.into_error()))?;
-        self.read_http1(call, key, open, (answer, download)).await
+        let response = sent(open.sender.try_send_request(request(call)?)).await;
+        let response = response.map_err(|error| broken(call, error.into_error()))?;
+        self.read_http1(call, key, open, (response, download)).await
     }
 
     async fn read_http1(
@@ -389,21 +395,21 @@ impl Client {
         call: &Call<'_>,
         key: Key,
         open: pool::Http1Connection,
-        (answer, download): (Response<Incoming>, &Download),
-    ) -> Result<Answer, CallError> {
-        let (answer, is_whole) = read(call, answer, download, self.now()).await?;
+        (response, download): (Response<Incoming>, &Download),
+    ) -> Result<CallResponse, CallError> {
+        let (response, is_whole) = read(call, response, download, self.now()).await?;
         // A connection cannot be reused unless its response was read completely.
         if is_whole {
             self.0.pool.put(key, open);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn exchange_http2(
         &self,
         call: &Call<'_>,
         download: &Download,
-    ) -> Result<Answer, CallError> {
+    ) -> Result<CallResponse, CallError> {
         let key = Key::of(call);
         if let Some(shared) = self.0.pool.shared(&key) {
             // If no response arrives, for any reason, the next request uses another connection.
@@ -412,10 +418,10 @@ impl Client {
             if sender.ready().await.is_ok() {
                 let begun = Instant::now();
                 match sent(sender.try_send_request(request(call)?)).await {
-                    Ok(answer) => {
-                        let (answer, _) = read(call, answer, download, self.now()).await?;
+                    Ok(response) => {
+                        let (response, _) = read(call, response, download, self.now()).await?;
                         unproven.keep();
-                        return Ok(answer);
+                        return Ok(response);
                     }
                     Err(error) if !has_crossed(&error, begun) => {
                         return Err(broken(call, error.into_error()));
@@ -428,11 +434,11 @@ impl Client {
         self.0.pool.share(key.clone(), Arc::clone(&opened));
         let unproven = self.0.pool.unproven(&key, &opened);
         let mut sender = opened.sender.clone();
-        let answer = sent(sender.try_send_request(request(call)?)).await;
-        let answer = answer.map_err(|error| broken(call, error.into_error()))?;
-        let (answer, _) = read(call, answer, download, self.now()).await?;
+        let response = sent(sender.try_send_request(request(call)?)).await;
+        let response = response.map_err(|error| broken(call, error.into_error()))?;
+        let (response, _) = read(call, response, download, self.now()).await?;
         unproven.keep();
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -466,14 +472,14 @@ async fn sent(
     sending: impl Future<Output = Result<Response<Incoming>, Unsent>>,
 ) -> Result<Response<Incoming>, Unsent> {
     handover::begun();
-    let answer = sending.await;
-    if answer
+    let response = sending.await;
+    if response
         .as_ref()
         .is_err_and(|error| error.message().is_some())
     {
         handover::settled();
     }
-    answer
+    response
 }
 
 /// Whether the server had closed a pooled connection before the request arrived: the request was never written, or the
@@ -511,11 +517,11 @@ fn request(call: &Call<'_>) -> Result<Request<Full<Bytes>>, http::Error> {
 /// Reads the response, and returns whether its body was read completely.
 async fn read(
     call: &Call<'_>,
-    answer: Response<Incoming>,
+    response: Response<Incoming>,
     download: &Download,
     received_at: SystemTime,
-) -> Result<(Answer, bool), CallError> {
-    let (parts, mut body) = answer.into_parts();
+) -> Result<(CallResponse, bool), CallError> {
+    let (parts, mut body) = response.into_parts();
     let mut read = BytesMut::new();
     let mut is_whole = true;
     while let Some(frame) = body.frame().await {
@@ -532,13 +538,13 @@ async fn read(
         }
     }
     handover::settled();
-    let answer = Answer {
+    let response = CallResponse {
         status: parts.status,
         headers: parts.headers,
         body: read.freeze(),
         received_at,
     };
-    Ok((answer, is_whole))
+    Ok((response, is_whole))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ async fn ask(client: &Client, url: &str, party: usize) -> Result<StatusCode, Cal
     let endpoint = Endpoint::parse(url).unwrap();
     let mut name = [0; 32];
     name[..8].copy_from_slice(&party.to_be_bytes());
-    let answer = client.call(Call {
+    let response = client.call(Call {
         endpoint: &endpoint,
         origin: Origin::Operator,
         standing: Standing::Healthy,
@@ -19,7 +19,7 @@ async fn ask(client: &Client, url: &str, party: usize) -> Result<StatusCode, Cal
         headers: HeaderMap::new(),
         body: Bytes::new(),
     });
-    Ok(answer.await?.status)
+    Ok(response.await?.status)
 }
 
 #[tokio::test]

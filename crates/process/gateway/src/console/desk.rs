@@ -13,7 +13,7 @@ use levada_identity::{AuthMode, Principal};
 use levada_types::{AccountId, Region, boxed};
 use serde_json::Value;
 
-use crate::admin::AdminAnswer;
+use crate::admin::AdminResponse;
 use crate::admin_access;
 use crate::admin_scope;
 use crate::api_call;
@@ -144,7 +144,7 @@ impl<'a> Desk<'a> {
         let is_change = operation.is_some_and(|operation| operation.is_change);
         let is_known = operation.is_some() || NODE_VIEWS.contains(&view);
         if !is_known && self.gateway.host().is_err() {
-            let starting = AdminAnswer::no_cluster_yet();
+            let starting = AdminResponse::no_cluster_yet();
             return read(starting.status, &starting.body, "error");
         }
         if !self.is_open || !is_known || (is_change && !self.may_change) {
@@ -187,17 +187,17 @@ impl<'a> Desk<'a> {
             let status = serde_json::from_str(&self.gateway.admin.status());
             return status.map_err(|error| ConsoleError::new(500, error.to_string()));
         }
-        let answer = self
+        let response = self
             .gateway
             .operate(view, self.principal.as_ref().map(|_| &caller), body.clone())
             .await;
         // The service denied an operation that the gateway had authorized.
-        if let (403, Some(audit)) = (answer.status, &self.gateway.audit) {
+        if let (403, Some(audit)) = (response.status, &self.gateway.audit) {
             let denied = Err(Some(&caller));
             Box::pin(audit.operated(view, operation, (self.head, &body), self.peer.ip(), denied))
                 .await;
         }
-        read(answer.status, &answer.body, "error")
+        read(response.status, &response.body, "error")
     }
 
     /// Calls an action in AWS's JSON protocol, such as `AmazonSQS.SendMessage`, or `/GetClip` for a service whose
@@ -250,9 +250,9 @@ impl<'a> Desk<'a> {
             self.caller(account, region),
             room,
         );
-        let answer = Box::pin(called).await;
-        let status = answer.status().as_u16();
-        let body = answer.into_body().collect().await;
+        let response = Box::pin(called).await;
+        let status = response.status().as_u16();
+        let body = response.into_body().collect().await;
         let body = body.map_err(|error| ConsoleError::new(500, error.to_string()))?;
         read(status, &body.to_bytes(), "message")
     }

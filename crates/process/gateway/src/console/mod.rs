@@ -50,11 +50,11 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// Renders the console's pages. Implemented by the server.
 pub trait Console: Send + Sync + 'static {
     /// Renders a page or handles a form. It reads and changes data through `api`.
-    fn answer<'a>(
+    fn handle<'a>(
         &'a self,
         visit: Visit,
         desk: Desk<'a>,
-    ) -> Pin<Box<dyn Future<Output = ConsoleAnswer> + Send + 'a>>;
+    ) -> Pin<Box<dyn Future<Output = ConsoleResponse> + Send + 'a>>;
 }
 
 /// A request for a console page.
@@ -93,7 +93,7 @@ pub enum Visitor {
 
 /// A response of the console.
 #[derive(Debug)]
-pub struct ConsoleAnswer {
+pub struct ConsoleResponse {
     /// The HTTP status.
     pub status: u16,
     /// The body's media type.
@@ -117,7 +117,7 @@ fn behind(path: &str) -> Option<&str> {
 }
 
 /// Handles a request for the console.
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     gateway: &Gateway,
     (connection, is_h2): (&Connection, bool),
     peer: SocketAddr,
@@ -184,7 +184,7 @@ pub(crate) async fn answer(
                     ..visit_of(gateway, head, is_tls, path, stranger)
                 };
                 let desk = Desk::closed(gateway, connection, head, peer);
-                shielded(made(console.answer(visit, desk).await))
+                shielded(made(console.handle(visit, desk).await))
             }
         };
     }
@@ -194,7 +194,7 @@ pub(crate) async fn answer(
         Err(why) => {
             let visit = visit_of(gateway, head, is_tls, path, Visitor::Stranger(why));
             let desk = Desk::closed(gateway, connection, head, peer);
-            return shielded(made(console.answer(visit, desk).await));
+            return shielded(made(console.handle(visit, desk).await));
         }
     };
     let token = session.form_token();
@@ -228,7 +228,7 @@ pub(crate) async fn answer(
         account: account.unwrap_or(gateway.options.shared.default_account),
         ..visit_of(gateway, head, is_tls, path, visitor)
     };
-    let page = shielded(made(console.answer(visit, desk).await));
+    let page = shielded(made(console.handle(visit, desk).await));
     match session.new_cookie(secure) {
         Some(cookie) if !path.starts_with(ASSETS) => with_cookie(page, &cookie),
         _ => page,
@@ -385,7 +385,7 @@ fn back_of(form: &[u8]) -> String {
 }
 
 fn elsewhere(path: &str) -> HttpResponse {
-    shielded(made(ConsoleAnswer {
+    shielded(made(ConsoleResponse {
         status: 303,
         content_type: TEXT,
         body: Bytes::new(),
@@ -394,10 +394,10 @@ fn elsewhere(path: &str) -> HttpResponse {
     }))
 }
 
-fn made(made: ConsoleAnswer) -> HttpResponse {
+fn made(made: ConsoleResponse) -> HttpResponse {
     let status = StatusCode::from_u16(made.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut answer = response::page(status, made.content_type, made.body);
-    let headers = answer.headers_mut();
+    let mut response = response::page(status, made.content_type, made.body);
+    let headers = response.headers_mut();
     if let Some(Ok(location)) = made.location.map(HeaderValue::try_from) {
         headers.insert(header::LOCATION, location);
     }
@@ -405,12 +405,12 @@ fn made(made: ConsoleAnswer) -> HttpResponse {
         let for_good = HeaderValue::from_static("public, max-age=31536000, immutable");
         headers.insert(header::CACHE_CONTROL, for_good);
     }
-    answer
+    response
 }
 
 /// Adds the security headers, such as the content security policy.
-fn shielded(mut answer: HttpResponse) -> HttpResponse {
-    let headers = answer.headers_mut();
+fn shielded(mut response: HttpResponse) -> HttpResponse {
+    let headers = response.headers_mut();
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -421,12 +421,12 @@ fn shielded(mut answer: HttpResponse) -> HttpResponse {
     }
     let entry = headers.entry(header::CACHE_CONTROL);
     entry.or_insert(HeaderValue::from_static("no-store"));
-    answer
+    response
 }
 
-fn with_cookie(mut answer: HttpResponse, cookie: &str) -> HttpResponse {
+fn with_cookie(mut response: HttpResponse, cookie: &str) -> HttpResponse {
     if let Ok(cookie) = HeaderValue::from_str(cookie) {
-        answer.headers_mut().insert(header::SET_COOKIE, cookie);
+        response.headers_mut().insert(header::SET_COOKIE, cookie);
     }
-    answer
+    response
 }

@@ -2,7 +2,7 @@
 
 use levada_admin_model::doctor::{self, Diagnosis};
 use levada_admin_model::status::Status;
-use levada_gateway::{AdminAnswer, Operation};
+use levada_gateway::{AdminResponse, Operation};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -56,7 +56,7 @@ pub(crate) async fn examine(
     quotas: Operation,
     tiering: Operation,
     scrub: Operation,
-) -> AdminAnswer {
+) -> AdminResponse {
     let (report, outbox, quotas, tiering, scrub) =
         futures::join!(report, outbox, quotas, tiering, scrub);
     let areas = [
@@ -69,10 +69,10 @@ pub(crate) async fn examine(
         ("outbox", check_outbox(&parse(&outbox).unwrap_or_default())),
         ("quotas", check_quotas(&parse(&quotas).unwrap_or_default())),
     ];
-    AdminAnswer::json(200, &json!(document(&areas)))
+    AdminResponse::json(200, &json!(document(&areas)))
 }
 
-fn parse<T: DeserializeOwned>(response: &AdminAnswer) -> Option<T> {
+fn parse<T: DeserializeOwned>(response: &AdminResponse) -> Option<T> {
     let body = (response.status == 200).then_some(&response.body)?;
     serde_json::from_slice(body).ok()
 }

@@ -5,7 +5,7 @@ mod s3;
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::tiering::{NodeTiering, Tiering};
 use levada_broker::Broker;
-use levada_gateway::AdminAnswer;
+use levada_gateway::AdminResponse;
 use levada_host::prometheus::Page;
 use serde_json::json;
 
@@ -23,9 +23,9 @@ pub(crate) fn applies_to(region: &str, shard: u32) -> bool {
 }
 
 /// Handles `tiering/status`.
-pub(crate) async fn status(broker: Option<Broker>) -> AdminAnswer {
+pub(crate) async fn status(broker: Option<Broker>) -> AdminResponse {
     let Some(broker) = broker else {
-        return AdminAnswer::no_cluster_yet();
+        return AdminResponse::no_cluster_yet();
     };
     let names = NodeNames::new(broker.peer_addresses());
     let mut tiering = Tiering::default();
@@ -48,7 +48,7 @@ pub(crate) async fn status(broker: Option<Broker>) -> AdminAnswer {
             damage: status.damage,
         });
     }
-    AdminAnswer::json(200, &json!(tiering))
+    AdminResponse::json(200, &json!(tiering))
 }
 
 pub(crate) fn write_metrics(page: &mut Page, broker: &Broker) {

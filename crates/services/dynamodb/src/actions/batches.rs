@@ -49,7 +49,7 @@ pub(super) async fn get(
         }
         wanted.push((name, table, asked, projection));
     }
-    let mut answer = BatchGetItemResponse::default();
+    let mut response = BatchGetItemResponse::default();
     let mut consumed: Vec<ConsumedCapacity> = Vec::new();
     let mut bytes = 0;
     for (name, table, asked, projection) in wanted {
@@ -85,17 +85,17 @@ pub(super) async fn get(
                 keys: Some(all[done..].to_vec()),
                 ..asked.clone()
             };
-            answer.unprocessed_keys.insert(name.clone(), left);
+            response.unprocessed_keys.insert(name.clone(), left);
         }
         consumed.push(ConsumedCapacity {
             table_name: table.row.name.clone(),
             capacity_units: units,
         });
-        answer.responses.insert(name, items);
+        response.responses.insert(name, items);
     }
-    answer.consumed_capacity =
+    response.consumed_capacity =
         asks_capacity(request.return_consumed_capacity.as_ref()).then_some(consumed);
-    Ok(answer)
+    Ok(response)
 }
 
 pub(super) async fn write(

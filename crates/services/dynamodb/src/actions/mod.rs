@@ -38,7 +38,7 @@ pub(crate) fn too_many_reads() -> Failure {
 }
 
 /// Calls the handler of an action and wraps its response.
-macro_rules! answer {
+macro_rules! dispatch {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {
             $(Request::$action(r) => Response::$action($function($cx, r).await?),)*
@@ -63,7 +63,7 @@ pub(crate) async fn call(
         request_id,
     };
     // Boxed: otherwise every connection's future would be as large as that of the largest action.
-    let answered = Box::pin(async move {
+    let result = Box::pin(async move {
         let retry = request.clone();
         match attempt(cx, request).await {
             // Nothing was applied. The local catalog may be stale, because the table may have been deleted and
@@ -72,17 +72,17 @@ pub(crate) async fn call(
                 cx.broker.catch_up_catalog().await?;
                 attempt(cx, retry).await
             }
-            answered => answered,
+            result => result,
         }
     });
-    answered
+    result
         .await
         .map(|response| response.encode())
         .map_err(errors::map_route_error)
 }
 
 async fn attempt(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
-    Ok(answer!(cx, request, {
+    Ok(dispatch!(cx, request, {
         BatchGetItem => batches::get,
         BatchWriteItem => batches::write,
         CreateTable => create_table::call,

@@ -17,9 +17,9 @@ const POLICY_BYTES_MAX: usize = 20 * 1_024;
 /// The revision of a table without a policy.
 const NO_POLICY: &str = "NO_POLICY";
 
-type Answer = Result<ResourcePolicyResponse, Failure>;
+type PolicyResult = Result<ResourcePolicyResponse, Failure>;
 
-pub(super) async fn put(cx: &Context<'_>, request: ResourcePolicyRequest) -> Answer {
+pub(super) async fn put(cx: &Context<'_>, request: ResourcePolicyRequest) -> PolicyResult {
     let text = request.policy.as_deref().unwrap_or_default();
     let is_confirmed = request.confirm_remove_self_resource_access == Some(true);
     let edit = |table: &Table| {
@@ -48,7 +48,7 @@ pub(super) async fn put(cx: &Context<'_>, request: ResourcePolicyRequest) -> Ans
     })
 }
 
-pub(super) async fn get(cx: &Context<'_>, request: ResourcePolicyRequest) -> Answer {
+pub(super) async fn get(cx: &Context<'_>, request: ResourcePolicyRequest) -> PolicyResult {
     let table = cx.current(request.resource_arn.as_deref()).await?;
     let policy = policy_of_table(&table).ok_or_else(|| not_found(&table))?;
     Ok(ResourcePolicyResponse {
@@ -57,7 +57,7 @@ pub(super) async fn get(cx: &Context<'_>, request: ResourcePolicyRequest) -> Ans
     })
 }
 
-pub(super) async fn delete(cx: &Context<'_>, request: ResourcePolicyRequest) -> Answer {
+pub(super) async fn delete(cx: &Context<'_>, request: ResourcePolicyRequest) -> PolicyResult {
     let edit = |table: &Table| {
         let mut row = expected_row(table, &request)?;
         row.tags.remove(POLICY);

@@ -126,8 +126,8 @@ macro_rules! actions {
             /// Encodes the response.
             pub fn encode(&self) -> Encoded {
                 match self {
-                    $(Self::$name(answer) => {
-                        encode_document(answer, 512, Protocol::Json10, &API)
+                    $(Self::$name(response) => {
+                        encode_document(response, 512, Protocol::Json10, &API)
                     })*
                 }
             }

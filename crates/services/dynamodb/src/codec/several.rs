@@ -145,13 +145,13 @@ pub struct BatchGetItemResponse {
 
 impl Serialize for BatchGetItemResponse {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
-        let mut answer = s.serialize_struct("BatchGetItemResponse", 3)?;
-        answer.serialize_field("Responses", &self.responses)?;
-        answer.serialize_field("UnprocessedKeys", &self.unprocessed_keys)?;
+        let mut response = s.serialize_struct("BatchGetItemResponse", 3)?;
+        response.serialize_field("Responses", &self.responses)?;
+        response.serialize_field("UnprocessedKeys", &self.unprocessed_keys)?;
         if let Some(consumed) = &self.consumed_capacity {
-            answer.serialize_field("ConsumedCapacity", consumed)?;
+            response.serialize_field("ConsumedCapacity", consumed)?;
         }
-        answer.end()
+        response.end()
     }
 }
 

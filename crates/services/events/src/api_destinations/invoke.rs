@@ -8,7 +8,7 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
     DeliveryError, DeliveryResult, ErrorKind, Record, Route, TargetInfo, Write,
 };
-use levada_outbound::Answer;
+use levada_outbound::CallResponse;
 use levada_types::json::compact;
 use levada_wire::protocol::tree;
 use serde_json::Value;
@@ -88,7 +88,7 @@ impl Invoker {
         connection: &Connection,
         mut request: Request,
         body: Bytes,
-    ) -> Result<Answer, DeliveryError> {
+    ) -> Result<CallResponse, DeliveryError> {
         let (Write { host, route, .. }, credentials) =
             (write, &connection.settings.auth_parameters);
         let sender = (route.account, host.deliveries.standing(route));

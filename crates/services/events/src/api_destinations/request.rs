@@ -10,7 +10,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use levada_host::delivery::{DeliveryError, ErrorKind, HttpParameters};
 use levada_host::stacks::encode;
 use levada_outbound::{
-    Answer, Call, CallError, Client, Endpoint, Origin, Report, Standing, Version, on_behalf_of,
+    Call, CallError, CallResponse, Client, Endpoint, Origin, Report, Standing, Version,
+    on_behalf_of,
 };
 use levada_types::AccountId;
 
@@ -213,7 +214,7 @@ impl Request {
         client: &Client,
         (account, standing): (AccountId, Standing),
         body: Bytes,
-    ) -> Result<Answer, DeliveryError> {
+    ) -> Result<CallResponse, DeliveryError> {
         let mut path = self.endpoint.path_and_query().to_owned();
         if !self.query.is_empty() {
             path.push(if path.contains('?') { '&' } else { '?' });

@@ -5,12 +5,12 @@ use std::io::Read;
 use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use http::{StatusCode, header};
 use levada_host::delivery::{DeliveryError, ErrorKind};
-use levada_outbound::Answer;
+use levada_outbound::CallResponse;
 
 use super::request::RESPONSE_BYTES_MAX;
 
 /// The decompressed body. It is an error if the body is incomplete or too large.
-pub(super) fn text(response: &Answer) -> Result<String, DeliveryError> {
+pub(super) fn text(response: &CallResponse) -> Result<String, DeliveryError> {
     let too_large = || ErrorKind::Failed.error("The response is larger than 1 MiB.");
     let body = &response.body[..];
     // A server that honors the request's `Range` truncates the body.

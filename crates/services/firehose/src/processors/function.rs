@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_host::random;
 use levada_outbound::Invocation;
-use levada_outbound::limits::FUNCTION_ANSWER_BYTES_MAX;
+use levada_outbound::limits::FUNCTION_RESPONSE_BYTES_MAX;
 use levada_wire::kinesis::ShardId;
 use levada_worker::{BatchLimit, RetryPolicy};
 use serde::Serialize;
@@ -159,7 +159,7 @@ impl Function {
             usize::from(with_origins) * (ORIGIN_OVERHEAD + ESCAPE_FACTOR * KINESIS_KEY_BYTES_MAX);
         1 + 2 * bytes / self.bytes_max as u64
             + records / EVENT_RECORDS_MAX as u64
-            + 2 * records * origin_bytes as u64 / FUNCTION_ANSWER_BYTES_MAX as u64
+            + 2 * records * origin_bytes as u64 / FUNCTION_RESPONSE_BYTES_MAX as u64
     }
 
     /// Invokes the function, with retries, and returns a result for each record.
@@ -371,7 +371,7 @@ fn split(records: &[Record], bytes_max: usize) -> impl Iterator<Item = &[Record]
             });
             record.data.len().div_ceil(3) * 4 + RECORD_OVERHEAD + origin
         };
-        let count = limit(count, FUNCTION_ANSWER_BYTES_MAX - EVENT_OVERHEAD).fit(rest, encoded);
+        let count = limit(count, FUNCTION_RESPONSE_BYTES_MAX - EVENT_OVERHEAD).fit(rest, encoded);
         let (batch, others) = rest.split_at(count);
         rest = others;
         (count > 0).then_some(batch)

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use levada_host::delivery::ErrorKind;
-use levada_outbound::{Answer, Call, CallError, Client, Endpoint, Origin, Standing, Version};
+use levada_outbound::{Call, CallError, CallResponse, Client, Endpoint, Origin, Standing, Version};
 use levada_worker::BatchLimit;
 
 use self::http_endpoint::HttpEndpoint;
@@ -277,7 +277,7 @@ async fn post(
     headers: HeaderMap,
     body: bytes::Bytes,
     response_bytes_max: usize,
-) -> Result<Answer, CallError> {
+) -> Result<CallResponse, CallError> {
     let call = Call {
         endpoint,
         origin: Origin::User,
@@ -292,7 +292,7 @@ async fn post(
     called.await
 }
 
-fn unexpected_response(code: impl Into<Cow<'static, str>>, response: &Answer) -> RecordError {
+fn unexpected_response(code: impl Into<Cow<'static, str>>, response: &CallResponse) -> RecordError {
     let body: String = response.text().chars().take(QUOTED_CHARS_MAX).collect();
     let message = format!("the endpoint returned {}: {body}", response.status.as_u16());
     RecordError {

@@ -49,9 +49,9 @@ use levada_host::Host;
 use levada_host::web::response::Frames;
 
 /// The response to an action.
-pub(crate) enum Answered {
+pub(crate) enum ActionResponse {
     /// A response that is complete before it is sent, and the claims of any records that it received from a queue.
-    Whole(Response, ClaimGuard),
+    Complete(Response, ClaimGuard),
     /// A stream of events.
     Stream(Frames),
 }
@@ -71,7 +71,7 @@ pub(crate) async fn call(
     caller: &Caller,
     request: Request,
     protocol: Protocol,
-) -> Result<Answered, Failure> {
+) -> Result<ActionResponse, Failure> {
     request.validate()?;
     let cx = Context {
         host,
@@ -81,7 +81,7 @@ pub(crate) async fn call(
         is_permitted: false,
     };
     let mut claims = ClaimGuard::default();
-    let answered = match request {
+    let result = match request {
         Request::PutRecord(r) => put_record::call(&cx, r).await.map(Response::PutRecord),
         Request::PutRecords(r) => put_records::call(&cx, r).await.map(Response::PutRecords),
         Request::GetRecords(r) => get_records::call(&cx, r).await.map(Response::GetRecords),
@@ -96,13 +96,16 @@ pub(crate) async fn call(
         Request::SubscribeToShard(r) => {
             return Box::pin(subscribe_to_shard::call(&cx, r, protocol))
                 .await
-                .map(Answered::Stream)
+                .map(ActionResponse::Stream)
                 .map_err(map_overload);
         }
         // Boxed: otherwise every connection's future would be as large as that of the largest rare action.
         other => Box::pin(call_rare(&cx, other)).await,
     };
-    Ok(Answered::Whole(answered.map_err(map_overload)?, claims))
+    Ok(ActionResponse::Complete(
+        result.map_err(map_overload)?,
+        claims,
+    ))
 }
 
 /// Kinesis has no general error for an overloaded service; `LimitExceededException` comes closest.
@@ -116,7 +119,7 @@ fn map_overload(failure: Failure) -> Failure {
 }
 
 /// Calls the handler of an action and wraps its response.
-macro_rules! answer {
+macro_rules! dispatch {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {
             $(Request::$action(r) => Response::$action($function($cx, r).await?),)*
@@ -127,7 +130,7 @@ macro_rules! answer {
 }
 
 async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
-    Ok(answer!(cx, request, {
+    Ok(dispatch!(cx, request, {
         AcknowledgeDeadLetterQueueRecords => queue_records::acknowledge_dead,
         AcknowledgeQueueRecords => queue_records::acknowledge,
         AddTagsToStream => tags::add,

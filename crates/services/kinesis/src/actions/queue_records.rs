@@ -251,7 +251,7 @@ async fn acknowledge_in(
         .acknowledge_in_stream(&queue, letters, &batch.receipts)
         .await
         .map_err(|error| from_route_error(error, arn))?;
-    Ok(batch.answer(results.into_iter().map(ended)))
+    Ok(batch.into_response(results.into_iter().map(ended)))
 }
 
 pub(super) async fn restore(
@@ -266,7 +266,7 @@ pub(super) async fn restore(
         .restore_in_stream(&queue, &batch.receipts)
         .await
         .map_err(|error| from_route_error(error, &arn))?;
-    Ok(batch.answer(results.into_iter().map(ended)))
+    Ok(batch.into_response(results.into_iter().map(ended)))
 }
 
 pub(super) async fn change_visibility(
@@ -308,7 +308,7 @@ async fn change_in(
         .change_in_stream(&queue, letters, &changes)
         .await
         .map_err(|error| from_route_error(error, arn))?;
-    Ok(batch.answer(results.into_iter().map(changed)))
+    Ok(batch.into_response(results.into_iter().map(changed)))
 }
 
 fn handles(entries: Option<Vec<ReceiptEntry>>) -> impl Iterator<Item = Option<String>> {
@@ -349,7 +349,7 @@ impl Entries {
     }
 
     /// The response with a result for each handle, from the results for the receipts.
-    fn answer(
+    fn into_response(
         self,
         results: impl Iterator<Item = Result<(), KinesisError>>,
     ) -> QueueRecordsBatchResponse {
@@ -359,18 +359,20 @@ impl Entries {
         for (index, result) in self.handle_indexes.iter().zip(results) {
             outcomes[*index] = result;
         }
-        let mut answer = QueueRecordsBatchResponse::default();
+        let mut response = QueueRecordsBatchResponse::default();
         for (receipt_handle, result) in self.handles.into_iter().zip(outcomes) {
             match result {
-                Ok(()) => answer.successful.push(BatchResultEntry { receipt_handle }),
-                Err(error) => answer.failed.push(BatchErrorEntry {
+                Ok(()) => response
+                    .successful
+                    .push(BatchResultEntry { receipt_handle }),
+                Err(error) => response.failed.push(BatchErrorEntry {
                     receipt_handle,
                     error_code: error.kind.name(),
                     error_message: Some(error.message.into_owned()),
                 }),
             }
         }
-        answer
+        response
     }
 }
 

@@ -76,7 +76,9 @@ pub(super) async fn create(
     };
     let (_, after) = cx.change(&reference_to(&arn), &edit).await?;
     let made = StreamQueue::find(after, |queue| queue.name == name);
-    Ok(answer(&made.ok_or_else(AwsError::internal_failure)?))
+    Ok(description_response(
+        &made.ok_or_else(AwsError::internal_failure)?,
+    ))
 }
 
 pub(super) async fn delete(
@@ -96,7 +98,7 @@ pub(super) async fn describe(
     cx: &Context<'_>,
     request: DescribeQueueRequest,
 ) -> Result<QueueDescriptionResponse, Failure> {
-    Ok(answer(&current(cx, &request.queue()?).await?))
+    Ok(description_response(&current(cx, &request.queue()?).await?))
 }
 
 pub(super) async fn update(
@@ -117,7 +119,7 @@ pub(super) async fn update(
         Ok(())
     })
     .await?;
-    Ok(answer(&queue))
+    Ok(description_response(&queue))
 }
 
 pub(super) async fn list(
@@ -389,7 +391,7 @@ fn set(
     Ok(())
 }
 
-fn answer(queue: &StreamQueue) -> QueueDescriptionResponse {
+fn description_response(queue: &StreamQueue) -> QueueDescriptionResponse {
     let row = queue.row();
     QueueDescriptionResponse {
         queue_description: QueueDescription {

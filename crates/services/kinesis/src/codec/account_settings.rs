@@ -3,7 +3,7 @@
 use levada_wire::model::{input, output, values};
 use levada_wire::protocol::member::EpochTime;
 
-use super::shape::Answer;
+use super::shape::ResponseShape;
 use super::{Shape, Violations};
 
 input! {
@@ -90,4 +90,4 @@ output! {
     }
 }
 
-impl Answer for AccountSettingsResponse {}
+impl ResponseShape for AccountSettingsResponse {}

@@ -9,7 +9,7 @@ use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::{CHANNEL_ARN, CHANNEL_NAME, KEY_ID, NEXT_TOKEN, STREAM_ARN};
 use super::queues::{QueueStreamFilter, QueueStreamIdentifier};
-use super::shape::Answer;
+use super::shape::ResponseShape;
 use super::{KinesisError, KinesisErrorKind, Shape, Violations, tags};
 use crate::codec::constraint::Constraints;
 
@@ -434,13 +434,13 @@ output! {
     }
 }
 
-impl Answer for ChannelDescriptionResponse {
+impl ResponseShape for ChannelDescriptionResponse {
     fn size_hint(&self) -> usize {
         1_536
     }
 }
 
-impl Answer for ListChannelsResponse {
+impl ResponseShape for ListChannelsResponse {
     fn size_hint(&self) -> usize {
         64 + self.channel_summaries.len() * 512
     }

@@ -7,7 +7,7 @@ use levada_wire::model::{input, output};
 use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::{CONSUMER_ARN, NEXT_TOKEN, STREAM_ARN, STREAM_NAME};
-use super::shape::Answer;
+use super::shape::ResponseShape;
 use super::{
     Consumer, ConsumerArn, KinesisError, Shape, StreamArn, StreamReference, Violations,
     stream_reference, tags,
@@ -54,7 +54,7 @@ output! {
     }
 }
 
-impl Answer for RegisterStreamConsumerResponse {}
+impl ResponseShape for RegisterStreamConsumerResponse {}
 
 /// The consumer that a request addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -156,7 +156,7 @@ output! {
     }
 }
 
-impl Answer for DescribeStreamConsumerResponse {}
+impl ResponseShape for DescribeStreamConsumerResponse {}
 
 input! {
     /// Requests a page of a stream's consumers.
@@ -201,7 +201,7 @@ output! {
 /// The estimated JSON size of one consumer.
 const CONSUMER_BYTES: usize = 320;
 
-impl Answer for ListStreamConsumersResponse {
+impl ResponseShape for ListStreamConsumersResponse {
     fn size_hint(&self) -> usize {
         64 + self.consumers.len() * CONSUMER_BYTES
     }

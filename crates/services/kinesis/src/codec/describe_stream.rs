@@ -5,7 +5,7 @@ use levada_wire::model::output;
 use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::SHARD_ID;
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use super::{EncryptionType, EnhancedMetrics, Shard, StreamModeDetails, StreamStatus};
 use crate::codec::constraint::Constraints;
 
@@ -68,7 +68,7 @@ output! {
 /// The estimated JSON size of one shard.
 const SHARD_BYTES: usize = 384;
 
-impl Answer for DescribeStreamResponse {
+impl ResponseShape for DescribeStreamResponse {
     fn size_hint(&self) -> usize {
         1_024 + self.stream_description.shards.len() * SHARD_BYTES
     }

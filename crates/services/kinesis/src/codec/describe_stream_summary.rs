@@ -3,7 +3,7 @@
 use levada_wire::model::output;
 use levada_wire::protocol::member::EpochTime;
 
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use super::{
     EncryptionType, EnhancedMetrics, RecordDistributionStrategy, StreamModeDetails, StreamStatus,
     WarmThroughput,
@@ -66,7 +66,7 @@ output! {
     }
 }
 
-impl Answer for DescribeStreamSummaryResponse {
+impl ResponseShape for DescribeStreamSummaryResponse {
     fn size_hint(&self) -> usize {
         1_024
     }

@@ -4,7 +4,7 @@ use levada_types::limits::SHARD_LEVEL_METRICS_MAX;
 use levada_wire::model::output;
 
 use super::MetricsName;
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use crate::codec::constraint::Constraints;
 
 macro_rules! enhanced_monitoring {
@@ -49,4 +49,4 @@ output! {
     }
 }
 
-impl Answer for EnhancedMonitoringResponse {}
+impl ResponseShape for EnhancedMonitoringResponse {}

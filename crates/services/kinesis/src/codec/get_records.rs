@@ -5,7 +5,7 @@ use levada_wire::model::{input, output};
 use levada_wire::protocol::member::{Blob, EpochTime};
 
 use super::constraint::{SHARD_ITERATOR, STREAM_ARN};
-use super::shape::Answer;
+use super::shape::ResponseShape;
 use super::{ChildShard, EncryptionType, SequenceNumber, Shape, Violations};
 use crate::codec::constraint::Constraints;
 
@@ -78,7 +78,7 @@ impl Record {
     }
 }
 
-impl Answer for GetRecordsResponse {
+impl ResponseShape for GetRecordsResponse {
     fn size_hint(&self) -> usize {
         1_024 + self.records.iter().map(Record::size_hint).sum::<usize>()
     }

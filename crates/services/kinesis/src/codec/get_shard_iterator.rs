@@ -6,7 +6,7 @@ use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::{SEQUENCE_NUMBER, SHARD_ID};
 use super::position::PositionMembers;
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use super::{KinesisError, Position, ShardIteratorType};
 use crate::codec::constraint::Constraints;
 
@@ -61,7 +61,7 @@ output! {
     }
 }
 
-impl Answer for GetShardIteratorResponse {
+impl ResponseShape for GetShardIteratorResponse {
     fn size_hint(&self) -> usize {
         64 + self.shard_iterator.len()
     }

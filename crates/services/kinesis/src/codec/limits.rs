@@ -3,7 +3,7 @@
 use levada_wire::model::{input, output};
 
 use super::Shape;
-use super::shape::Answer;
+use super::shape::ResponseShape;
 
 input! {
     /// Requests the account's limits.
@@ -30,4 +30,4 @@ output! {
     }
 }
 
-impl Answer for DescribeLimitsResponse {}
+impl ResponseShape for DescribeLimitsResponse {}

@@ -5,7 +5,7 @@ use levada_wire::model::{Values, input, output, values};
 use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::{NEXT_TOKEN, SHARD_ID, STREAM_ARN, STREAM_NAME};
-use super::shape::Answer;
+use super::shape::ResponseShape;
 use super::{KinesisError, Shape, Shard, StreamReference, Violations};
 use crate::codec::constraint::Constraints;
 
@@ -170,7 +170,7 @@ output! {
 /// The estimated JSON size of one shard.
 const SHARD_BYTES: usize = 384;
 
-impl Answer for ListShardsResponse {
+impl ResponseShape for ListShardsResponse {
     fn size_hint(&self) -> usize {
         64 + self.shards.len() * SHARD_BYTES
     }

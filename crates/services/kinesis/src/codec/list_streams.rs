@@ -5,7 +5,7 @@ use levada_wire::model::{input, output};
 use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::{NEXT_TOKEN, STREAM_NAME};
-use super::shape::Answer;
+use super::shape::ResponseShape;
 use super::{Shape, StreamModeDetails, StreamStatus, Violations};
 
 input! {
@@ -66,7 +66,7 @@ output! {
 /// The estimated JSON size of one stream.
 const STREAM_BYTES: usize = 320;
 
-impl Answer for ListStreamsResponse {
+impl ResponseShape for ListStreamsResponse {
     fn size_hint(&self) -> usize {
         64 + self.stream_names.len() * STREAM_BYTES
     }

@@ -103,7 +103,7 @@ use levada_wire::api::{Api, ErrorFormat, LARGE_BODY_BYTES_MAX};
 use levada_wire::error::AwsError;
 use levada_wire::protocol::{Encoded, Protocol, cbor, encode_document, json};
 
-use shape::Answer;
+use shape::ResponseShape;
 
 /// The prefix of `X-Amz-Target`, before the dot and the action.
 pub const TARGET_PREFIX: &str = "Kinesis_20131202";
@@ -137,7 +137,7 @@ pub static API: Api = Api {
 
 macro_rules! actions {
     (
-        answered { $($name:ident, $request:ident, $response:ty;)* }
+        result { $($name:ident, $request:ident, $response:ty;)* }
         streamed { $($streamed:ident, $streamed_request:ident;)* }
     ) => {
         levada_wire::action_names! { $($name,)* $($streamed,)* }
@@ -183,19 +183,19 @@ macro_rules! actions {
         impl Response {
             /// The estimated size of the encoded response in bytes.
             pub fn size_hint(&self) -> usize {
-                match self { $(Self::$name(answer) => answer.size_hint(),)* }
+                match self { $(Self::$name(response) => response.size_hint(),)* }
             }
 
             /// Encodes the response in the caller's protocol.
             pub fn encode(&self, protocol: Protocol) -> Encoded {
-                match self { $(Self::$name(answer) => encode(answer, protocol),)* }
+                match self { $(Self::$name(response) => encode(response, protocol),)* }
             }
         }
     };
 }
 
 actions! {
-    answered {
+    result {
         AcknowledgeDeadLetterQueueRecords, AcknowledgeDeadLetterQueueRecordsRequest, QueueRecordsBatchResponse;
         AcknowledgeQueueRecords, AcknowledgeQueueRecordsRequest, QueueRecordsBatchResponse;
         AddTagsToStream, AddTagsToStreamRequest, Empty;
@@ -281,10 +281,10 @@ fn document<T: serde::de::DeserializeOwned>(
     }
 }
 
-fn encode<T: Answer>(answer: &T, protocol: Protocol) -> Encoded {
+fn encode<T: ResponseShape>(response: &T, protocol: Protocol) -> Encoded {
     if T::EMPTY {
         Encoded::ok(protocol, Vec::new())
     } else {
-        encode_document(answer, answer.size_hint(), protocol, &API)
+        encode_document(response, response.size_hint(), protocol, &API)
     }
 }

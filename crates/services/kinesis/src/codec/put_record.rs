@@ -6,7 +6,7 @@ use levada_wire::printed::Printed;
 use levada_wire::protocol::member::Blob;
 
 use super::constraint::{HASH_KEY, PARTITION_KEY, SEQUENCE_NUMBER};
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use super::{EncryptionType, HashKey, KinesisError, SequenceNumber, ShardId, Violations};
 use crate::codec::constraint::Constraints;
 
@@ -78,4 +78,4 @@ output! {
     }
 }
 
-impl Answer for PutRecordResponse {}
+impl ResponseShape for PutRecordResponse {}

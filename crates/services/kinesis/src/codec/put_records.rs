@@ -6,7 +6,7 @@ use levada_wire::protocol::member::Blob;
 
 use super::constraint::{HASH_KEY, PARTITION_KEY};
 use super::put_record::explicit_hash_key;
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use super::{
     EncryptionType, HashKey, KinesisError, KinesisErrorKind, SequenceNumber, ShardId, Violations,
 };
@@ -160,7 +160,7 @@ impl PutRecordsResultEntry {
 /// The estimated JSON size of one entry.
 const ENTRY_BYTES: usize = 128;
 
-impl Answer for PutRecordsResponse {
+impl ResponseShape for PutRecordsResponse {
     fn size_hint(&self) -> usize {
         64 + self.records.len() * ENTRY_BYTES
     }

@@ -7,7 +7,7 @@ use levada_wire::protocol::member::{Blob, EpochTime};
 
 use super::Violations;
 use super::constraint::RECEIPT_HANDLE;
-use super::shape::{Answer, queue_input, queue_shape};
+use super::shape::{ResponseShape, queue_input, queue_shape};
 use crate::codec::constraint::Constraints;
 
 macro_rules! receive {
@@ -174,7 +174,7 @@ output! {
     }
 }
 
-impl Answer for ReceiveQueueRecordsResponse {
+impl ResponseShape for ReceiveQueueRecordsResponse {
     fn size_hint(&self) -> usize {
         let record =
             |r: &QueueRecord| 512 + r.receipt_handle.len() + r.data.0.len().div_ceil(3) * 4;
@@ -182,4 +182,4 @@ impl Answer for ReceiveQueueRecordsResponse {
     }
 }
 
-impl Answer for QueueRecordsBatchResponse {}
+impl ResponseShape for QueueRecordsBatchResponse {}

@@ -12,7 +12,7 @@ use levada_wire::named_arn;
 use levada_wire::protocol::member::EpochTime;
 
 use super::constraint::{NEXT_TOKEN, STREAM_ARN, STREAM_NAME};
-use super::shape::{Answer, queue_input, queue_shape};
+use super::shape::{ResponseShape, queue_input, queue_shape};
 use super::{KinesisError, Shape, Violations, tags};
 use crate::codec::constraint::Constraints;
 
@@ -361,13 +361,13 @@ output! {
 /// The estimated JSON size of one stream of a queue.
 const STREAM_BYTES: usize = 192;
 
-impl Answer for QueueDescriptionResponse {
+impl ResponseShape for QueueDescriptionResponse {
     fn size_hint(&self) -> usize {
         512 + self.queue_description.stream_configuration_list.len() * STREAM_BYTES
     }
 }
 
-impl Answer for ListQueuesResponse {
+impl ResponseShape for ListQueuesResponse {
     fn size_hint(&self) -> usize {
         let queue = |queue: &QueueSummary| 320 + queue.streams.len() * STREAM_BYTES;
         64 + self.queue_summaries.iter().map(queue).sum::<usize>()

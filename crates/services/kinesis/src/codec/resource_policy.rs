@@ -3,7 +3,7 @@
 use levada_wire::model::{input, output};
 
 use super::constraint::RESOURCE_ARN;
-use super::shape::Answer;
+use super::shape::ResponseShape;
 use super::{Shape, Violations};
 use crate::codec::constraint::Constraints;
 
@@ -54,7 +54,7 @@ output! {
     }
 }
 
-impl Answer for GetResourcePolicyResponse {
+impl ResponseShape for GetResourcePolicyResponse {
     fn size_hint(&self) -> usize {
         64 + self.policy.len() * 2
     }

@@ -34,7 +34,7 @@ pub trait Shape {
 }
 
 /// The response of an action.
-pub(super) trait Answer: Serialize {
+pub(super) trait ResponseShape: Serialize {
     /// Whether the action has no result, and an empty body.
     const EMPTY: bool = false;
     /// A guess at the size of the encoded body, in bytes.
@@ -47,7 +47,7 @@ pub(super) trait Answer: Serialize {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Empty {}
 
-impl Answer for Empty {
+impl ResponseShape for Empty {
     const EMPTY: bool = true;
 }
 

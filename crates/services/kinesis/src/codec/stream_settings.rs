@@ -5,7 +5,7 @@ use levada_wire::model::{input, output};
 
 use super::constraint::STREAM_ARN;
 use super::description::StreamModeInput;
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use super::{
     KinesisError, RecordDistributionStrategy, Shape, StreamReference, Violations, WarmThroughput,
 };
@@ -106,7 +106,7 @@ output! {
     }
 }
 
-impl Answer for UpdateStreamWarmThroughputResponse {}
+impl ResponseShape for UpdateStreamWarmThroughputResponse {}
 
 input! {
     /// Changes how records are assigned to shards.

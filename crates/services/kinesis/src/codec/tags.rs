@@ -6,7 +6,7 @@ use levada_types::limits::STREAM_TAG_KEYS_MAX;
 use levada_wire::model::{input, output};
 
 use super::constraint::{RESOURCE_ARN, TAG_KEY};
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use super::{KinesisError, Shape, Violations};
 use crate::codec::constraint::Constraints;
 
@@ -159,13 +159,13 @@ output! {
 /// The estimated JSON size of one tag.
 const TAG_BYTES: usize = 96;
 
-impl Answer for ListTagsForStreamResponse {
+impl ResponseShape for ListTagsForStreamResponse {
     fn size_hint(&self) -> usize {
         64 + self.tags.len() * TAG_BYTES
     }
 }
 
-impl Answer for ListTagsForResourceResponse {
+impl ResponseShape for ListTagsForResourceResponse {
     fn size_hint(&self) -> usize {
         64 + self.tags.len() * TAG_BYTES
     }

@@ -2,7 +2,7 @@
 
 use levada_wire::model::{output, values};
 
-use super::shape::{Answer, stream_input, stream_shape};
+use super::shape::{ResponseShape, stream_input, stream_shape};
 use crate::codec::constraint::Constraints;
 
 stream_input! {
@@ -46,4 +46,4 @@ output! {
     }
 }
 
-impl Answer for UpdateShardCountResponse {}
+impl ResponseShape for UpdateShardCountResponse {}

@@ -28,7 +28,7 @@ impl ExternalEndpoint {
             function_arn,
             payload,
         };
-        match invocation.answer(&self.client, &self.endpoint).await {
+        match invocation.invoke_sync(&self.client, &self.endpoint).await {
             Ok(payload) => Outcome {
                 payload,
                 ..Outcome::default()

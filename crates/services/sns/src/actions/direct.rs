@@ -30,7 +30,7 @@ pub(super) async fn to_number(
         sender: sender.await?,
         message_id: id.text().to_string(),
     };
-    answer(
+    to_response(
         cx.state.deliveries.send_to_phone(cx.host, message).await,
         id,
         "PhoneNumber",
@@ -83,10 +83,14 @@ pub(super) async fn to_endpoint(
         }
         PushOutcome::Taken | PushOutcome::NotNow(_) => {}
     }
-    answer(outcome, id, "TargetArn")
+    to_response(outcome, id, "TargetArn")
 }
 
-fn answer(outcome: PushOutcome, id: Uuid, parameter: &str) -> Result<PublishResponse, Failure> {
+fn to_response(
+    outcome: PushOutcome,
+    id: Uuid,
+    parameter: &str,
+) -> Result<PublishResponse, Failure> {
     match outcome {
         PushOutcome::Taken => Ok(PublishResponse {
             message_id: id.text().to_string(),

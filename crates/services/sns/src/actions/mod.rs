@@ -57,7 +57,7 @@ pub(crate) async fn call(
         broker: host.broker(),
         caller,
     };
-    let answered = match request {
+    let result = match request {
         Request::Publish(r) => publish::call(&cx, r).await.map(Response::Publish),
         Request::PublishBatch(r) => publish_batch::call(&cx, r)
             .await
@@ -65,7 +65,7 @@ pub(crate) async fn call(
         // Boxed, so that rare actions do not enlarge the future of every connection.
         other => Box::pin(call_rare(&cx, other)).await,
     };
-    answered.map_err(|failure| match failure {
+    result.map_err(|failure| match failure {
         // SNS has its own error for throttling.
         Failure::Route(RouteError::Overloaded) => SnsError::throttled().into(),
         other => other,
@@ -73,7 +73,7 @@ pub(crate) async fn call(
 }
 
 /// Calls an action's handler and wraps its result in a `Response`.
-macro_rules! answer {
+macro_rules! dispatch {
     ($cx:ident, $request:ident, { $($action:ident => $function:path,)* }) => {
         match $request {
             $(Request::$action(r) => Response::$action($function($cx, r).await?),)*
@@ -87,7 +87,7 @@ macro_rules! answer {
 
 async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
     on_behalf::check_roles(cx, &request)?;
-    Ok(answer!(cx, request, {
+    Ok(dispatch!(cx, request, {
         AddPermission => policy::add,
         CheckIfPhoneNumberIsOptedOut => phones::check_opted_out,
         ConfirmSubscription => confirm_subscription::call,

@@ -14,7 +14,7 @@ use crate::codec::{SnsError, TopicArn, sequence_number};
 use crate::publisher::{Message, Publisher};
 
 /// Returns the message ID and, for a FIFO topic, the sequence number of a published message.
-pub(super) fn answer(topic: &Topic, published: &Published) -> (String, Option<String>) {
+pub(super) fn response_ids(topic: &Topic, published: &Published) -> (String, Option<String>) {
     (
         Uuid::from_stored(&published.message_id).text().to_string(),
         topic.is_fifo().then(|| sequence_number(published.position)),

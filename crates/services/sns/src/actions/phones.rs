@@ -50,7 +50,7 @@ pub(super) async fn get_attributes(
     request: GetSMSAttributesRequest,
 ) -> Result<GetSMSAttributesResponse, Failure> {
     let found = settings(cx.broker, cx.caller.account, &cx.caller.region).await?;
-    Ok(request.answer(found))
+    Ok(request.to_response(found))
 }
 
 pub(super) async fn set_attributes(

@@ -165,7 +165,7 @@ pub(super) async fn set(
     let changed = store::change(cx.broker, &kind, &name, |attributes| {
         merge(attributes, &changes);
     });
-    answer(changed.await?, no_application)
+    to_response(changed.await?, no_application)
 }
 
 fn merge(attributes: &mut Attributes, changes: &Attributes) {
@@ -175,7 +175,7 @@ fn merge(attributes: &mut Attributes, changes: &Attributes) {
     attributes.retain(|_, value| !value.is_empty());
 }
 
-fn answer(changed: Changed, not_there: fn() -> Failure) -> Result<NoResult, Failure> {
+fn to_response(changed: Changed, not_there: fn() -> Failure) -> Result<NoResult, Failure> {
     match changed {
         Changed::Done | Changed::Same => Ok(NoResult {}),
         Changed::NotThere => Err(not_there()),
@@ -313,7 +313,7 @@ pub(super) async fn set_endpoint(
     if changed == Changed::Done {
         publish_event(cx, &arn, Event::Updated).await?;
     }
-    answer(changed, no_endpoint)
+    to_response(changed, no_endpoint)
 }
 
 /// Publishes an event to the topic that is currently configured in the endpoint's application.

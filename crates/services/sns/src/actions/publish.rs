@@ -62,7 +62,7 @@ async fn to_topic(
     }
     let published = outgoing::publish(cx, arn, topic.clone(), &[message]).await?;
     let published = published.first().ok_or_else(AwsError::internal_failure)?;
-    let (message_id, sequence_number) = outgoing::answer(&topic, published);
+    let (message_id, sequence_number) = outgoing::response_ids(&topic, published);
     Ok(PublishResponse {
         message_id,
         sequence_number,

@@ -23,7 +23,7 @@ pub(super) async fn call(
     let published = outgoing::publish(cx, &arn, topic.clone(), &messages).await?;
     let entries = request.entries.iter().zip(&published);
     let successful = entries.map(|(entry, published)| {
-        let (message_id, sequence_number) = outgoing::answer(&topic, published);
+        let (message_id, sequence_number) = outgoing::response_ids(&topic, published);
         PublishBatchResultEntry {
             id: entry.id.clone(),
             message_id,

@@ -46,7 +46,7 @@ impl Shape for ConfirmSubscriptionRequest {
     }
 }
 
-arn_answer! {
+arn_response! {
     /// The subscription.
     ConfirmSubscriptionResponse, subscription_arn, "SubscriptionArn"
 }

@@ -66,7 +66,7 @@ impl Shape for CreateTopicRequest {
     }
 }
 
-arn_answer! {
+arn_response! {
     /// The topic.
     CreateTopicResponse, topic_arn, "TopicArn"
 }

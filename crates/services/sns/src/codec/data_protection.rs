@@ -4,7 +4,7 @@ use levada_types::limits::DATA_PROTECTION_POLICY_LEN_MAX;
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::SnsError;
-use super::shape::{Answer, Members, Shape};
+use super::shape::{Members, ResponseShape, Shape};
 
 topic_request! {
     /// Requests a topic's data protection policy.
@@ -18,7 +18,7 @@ pub struct GetDataProtectionPolicyResponse {
     pub data_protection_policy: Option<String>,
 }
 
-impl Answer for GetDataProtectionPolicyResponse {
+impl ResponseShape for GetDataProtectionPolicyResponse {
     fn size_hint(&self) -> usize {
         64 + self.data_protection_policy.as_ref().map_or(0, String::len)
     }

@@ -5,7 +5,7 @@ subscription_request! {
     GetSubscriptionAttributesRequest, subscription_arn, "SubscriptionArn"
 }
 
-attributes_answer! {
+attributes_response! {
     /// A subscription's attributes; see [`super::SubscriptionAttributes::describe`].
     GetSubscriptionAttributesResponse, "Attributes"
 }

@@ -5,7 +5,7 @@ topic_request! {
     GetTopicAttributesRequest, topic_arn, "TopicArn"
 }
 
-attributes_answer! {
+attributes_response! {
     /// A topic's attributes; see [`super::TopicAttributes::describe`].
     GetTopicAttributesResponse, "Attributes"
 }

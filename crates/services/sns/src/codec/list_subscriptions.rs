@@ -2,7 +2,7 @@
 
 use levada_wire::protocol::xml::XmlWriter;
 
-use super::shape::Answer;
+use super::shape::ResponseShape;
 
 page_request! {
     /// Lists the account's subscriptions.
@@ -40,7 +40,7 @@ pub struct ListSubscriptionsResponse {
     pub next_token: Option<String>,
 }
 
-impl Answer for ListSubscriptionsResponse {
+impl ResponseShape for ListSubscriptionsResponse {
     fn size_hint(&self) -> usize {
         let one = |s: &Subscription| {
             s.subscription_arn.len() + s.endpoint.len() + s.topic_arn.len() + 224

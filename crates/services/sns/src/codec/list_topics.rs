@@ -2,7 +2,7 @@
 
 use levada_wire::protocol::xml::XmlWriter;
 
-use super::shape::Answer;
+use super::shape::ResponseShape;
 
 page_request! {
     /// Lists the account's topics.
@@ -18,7 +18,7 @@ pub struct ListTopicsResponse {
     pub next_token: Option<String>,
 }
 
-impl Answer for ListTopicsResponse {
+impl ResponseShape for ListTopicsResponse {
     fn size_hint(&self) -> usize {
         64 + self.topic_arns.iter().map(|a| a.len() + 48).sum::<usize>()
     }

@@ -110,7 +110,7 @@ use levada_wire::error::AwsError;
 use levada_wire::protocol::form::Form;
 use levada_wire::protocol::{Encoded, Protocol, encode_query};
 
-use shape::{Answer, Shape};
+use shape::{ResponseShape, Shape};
 
 /// The `Version` parameter of SNS requests.
 pub const API_VERSION: &str = "2010-03-31";
@@ -217,10 +217,15 @@ actions! {
     VerifySMSSandboxPhoneNumber, VerifySMSSandboxPhoneNumberRequest, Empty;
 }
 
-fn encode<T: Answer>(answer: &T, protocol: Protocol, action: &str, request_id: &str) -> Encoded {
-    let write = |xml: &mut levada_wire::protocol::xml::XmlWriter<'_>| answer.write_xml(xml);
+fn encode<T: ResponseShape>(
+    response: &T,
+    protocol: Protocol,
+    action: &str,
+    request_id: &str,
+) -> Encoded {
+    let write = |xml: &mut levada_wire::protocol::xml::XmlWriter<'_>| response.write_xml(xml);
     let result: Option<levada_wire::protocol::WriteResult<'_>> =
         if T::HAS_RESULT { Some(&write) } else { None };
-    let hint = answer.size_hint();
+    let hint = response.size_hint();
     encode_query(result, hint, protocol, &API, action, request_id)
 }

@@ -7,7 +7,7 @@ use levada_types::limits::PLATFORM_APPLICATION_NAME_LEN_MAX;
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::platform_attribute::{EMPTY, check_all, check_flag, invalid, normal, unknown};
-use super::shape::{Answer, Members, Shape, map_size};
+use super::shape::{Members, ResponseShape, Shape, map_size};
 use super::{Attribute, PlatformApplicationArn, SnsError, TopicArn, arn};
 
 /// The valid platforms of an application. The AWS documentation no longer lists all of them.
@@ -150,7 +150,7 @@ fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
     }
 }
 
-arn_answer! {
+arn_response! {
     /// The application.
     CreatePlatformApplicationResponse, platform_application_arn, "PlatformApplicationArn"
 }
@@ -175,7 +175,7 @@ application_request! {
     GetPlatformApplicationAttributesRequest
 }
 
-attributes_answer! {
+attributes_response! {
     /// An application's attributes, without its secrets.
     GetPlatformApplicationAttributesResponse, "Attributes"
 }
@@ -240,7 +240,7 @@ pub struct ListPlatformApplicationsResponse {
     pub next_token: Option<String>,
 }
 
-impl Answer for ListPlatformApplicationsResponse {
+impl ResponseShape for ListPlatformApplicationsResponse {
     fn size_hint(&self) -> usize {
         let one = |a: &PlatformApplication| 128 + map_size(&a.attributes);
         64 + self.platform_applications.iter().map(one).sum::<usize>()

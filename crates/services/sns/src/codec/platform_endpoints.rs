@@ -8,7 +8,7 @@ use levada_wire::protocol::xml::XmlWriter;
 
 use super::platform_applications::about_application;
 use super::platform_attribute::{EMPTY, check_all, check_flag, invalid, normal, unknown};
-use super::shape::{Answer, Members, Shape, map_size};
+use super::shape::{Members, ResponseShape, Shape, map_size};
 use super::{Attribute, PlatformApplicationArn, PlatformEndpointArn, SnsError, paging};
 
 levada_wire::names! {
@@ -100,7 +100,7 @@ fn check_attribute(name: &str, value: &str) -> Result<(), SnsError> {
     }
 }
 
-arn_answer! {
+arn_response! {
     /// The endpoint.
     CreatePlatformEndpointResponse, endpoint_arn, "EndpointArn"
 }
@@ -115,7 +115,7 @@ arn_request! {
     GetEndpointAttributesRequest, endpoint_arn, "EndpointArn", about_endpoint, endpoint
 }
 
-attributes_answer! {
+attributes_response! {
     /// An endpoint's attributes.
     GetEndpointAttributesResponse, "Attributes"
 }
@@ -200,7 +200,7 @@ pub struct ListEndpointsByPlatformApplicationResponse {
     pub next_token: Option<String>,
 }
 
-impl Answer for ListEndpointsByPlatformApplicationResponse {
+impl ResponseShape for ListEndpointsByPlatformApplicationResponse {
     fn size_hint(&self) -> usize {
         let one = |e: &PlatformEndpoint| 160 + map_size(&e.attributes);
         64 + self.endpoints.iter().map(one).sum::<usize>()

@@ -5,7 +5,7 @@ use levada_wire::protocol::xml::XmlWriter;
 
 use super::endpoint::is_e164;
 use super::message_attribute::{self, MessageAttributeMap};
-use super::shape::{Answer, Members, Shape};
+use super::shape::{Members, ResponseShape, Shape};
 use super::{Outgoing, PlatformEndpointArn, SnsError, TopicArn, TopicFacts};
 
 /// Sends a message to a topic, a platform endpoint or a phone number.
@@ -133,7 +133,7 @@ pub struct PublishResponse {
     pub sequence_number: Option<String>,
 }
 
-impl Answer for PublishResponse {
+impl ResponseShape for PublishResponse {
     fn write_xml(&self, xml: &mut XmlWriter<'_>) {
         xml.text_element("MessageId", &self.message_id);
         xml.optional_element("SequenceNumber", self.sequence_number.as_deref());

@@ -5,7 +5,7 @@ use levada_wire::batch::{self, BatchFault, BatchResultErrorEntry};
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::message_attribute::{self, MessageAttributeMap};
-use super::shape::{Answer, Members, Shape};
+use super::shape::{Members, ResponseShape, Shape};
 use super::{Outgoing, SnsError, SnsErrorKind, TopicFacts};
 
 /// Sends 1 to 10 messages to a topic.
@@ -162,7 +162,7 @@ pub struct PublishBatchResultEntry {
     pub sequence_number: Option<String>,
 }
 
-impl Answer for PublishBatchResponse {
+impl ResponseShape for PublishBatchResponse {
     fn size_hint(&self) -> usize {
         128 + 192 * (self.successful.len() + self.failed.len())
     }

@@ -231,7 +231,7 @@ impl Members<'_> {
 }
 
 /// Encoding of a response type.
-pub(super) trait Answer {
+pub(super) trait ResponseShape {
     /// Whether the response has a result element.
     const HAS_RESULT: bool = true;
     /// The estimated size of the result, in bytes.
@@ -246,7 +246,7 @@ pub(super) trait Answer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NoResult {}
 
-impl Answer for NoResult {
+impl ResponseShape for NoResult {
     const HAS_RESULT: bool = false;
     fn write_xml(&self, _: &mut XmlWriter<'_>) {}
 }
@@ -255,7 +255,7 @@ impl Answer for NoResult {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Empty {}
 
-impl Answer for Empty {
+impl ResponseShape for Empty {
     fn write_xml(&self, _: &mut XmlWriter<'_>) {}
 }
 
@@ -269,7 +269,7 @@ pub(super) fn map_size(map: &[Attribute]) -> usize {
 }
 
 /// Defines a response whose only member is a list of attributes.
-macro_rules! attributes_answer {
+macro_rules! attributes_response {
     ($(#[$doc:meta])* $name:ident, $member:literal) => {
         $(#[$doc])*
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -278,7 +278,7 @@ macro_rules! attributes_answer {
             pub attributes: Vec<crate::codec::Attribute>,
         }
 
-        impl crate::codec::shape::Answer for $name {
+        impl crate::codec::shape::ResponseShape for $name {
             fn size_hint(&self) -> usize {
                 crate::codec::shape::map_size(&self.attributes)
             }
@@ -291,7 +291,7 @@ macro_rules! attributes_answer {
 }
 
 /// Defines a response whose only member is an ARN.
-macro_rules! arn_answer {
+macro_rules! arn_response {
     ($(#[$doc:meta])* $name:ident, $field:ident, $member:literal) => {
         $(#[$doc])*
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -300,7 +300,7 @@ macro_rules! arn_answer {
             pub $field: String,
         }
 
-        impl crate::codec::shape::Answer for $name {
+        impl crate::codec::shape::ResponseShape for $name {
             fn write_xml(&self, xml: &mut levada_wire::protocol::xml::XmlWriter<'_>) {
                 xml.text_element($member, &self.$field);
             }

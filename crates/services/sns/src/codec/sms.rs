@@ -9,7 +9,7 @@ use levada_types::limits::ORIGINATION_NUMBERS_MAX;
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::endpoint::is_e164;
-use super::shape::{Answer, Members, Shape};
+use super::shape::{Members, ResponseShape, Shape};
 use super::{SnsError, SnsErrorKind, arn, notification, paging};
 
 /// Maximum length of a sender ID.
@@ -67,7 +67,7 @@ pub struct CheckIfPhoneNumberIsOptedOutResponse {
     pub is_opted_out: bool,
 }
 
-impl Answer for CheckIfPhoneNumberIsOptedOutResponse {
+impl ResponseShape for CheckIfPhoneNumberIsOptedOutResponse {
     fn write_xml(&self, xml: &mut XmlWriter<'_>) {
         xml.plain_element("isOptedOut", self.is_opted_out);
     }
@@ -87,7 +87,7 @@ pub struct ListPhoneNumbersOptedOutResponse {
     pub next_token: Option<String>,
 }
 
-impl Answer for ListPhoneNumbersOptedOutResponse {
+impl ResponseShape for ListPhoneNumbersOptedOutResponse {
     fn write_xml(&self, xml: &mut XmlWriter<'_>) {
         xml.texts("phoneNumbers", &self.phone_numbers);
         xml.optional_element("nextToken", self.next_token.as_deref());
@@ -127,7 +127,7 @@ impl GetSMSAttributesRequest {
     }
 
     /// Builds the response from the account's settings: the requested ones, and the spend limit.
-    pub fn answer(&self, mut settings: BTreeMap<String, String>) -> GetSMSAttributesResponse {
+    pub fn to_response(&self, mut settings: BTreeMap<String, String>) -> GetSMSAttributesResponse {
         settings
             .entry(Name::MonthlySpendLimit.as_str().to_owned())
             .or_insert_with(|| SPEND_LIMIT_DEFAULT.to_owned());
@@ -146,7 +146,7 @@ impl Shape for GetSMSAttributesRequest {
     }
 }
 
-attributes_answer! {
+attributes_response! {
     /// The account's SMS settings.
     GetSMSAttributesResponse, "attributes"
 }
@@ -260,7 +260,7 @@ pub struct ListOriginationNumbersResponse {
     pub next_token: Option<String>,
 }
 
-impl Answer for ListOriginationNumbersResponse {
+impl ResponseShape for ListOriginationNumbersResponse {
     fn write_xml(&self, xml: &mut XmlWriter<'_>) {
         xml.optional_element("NextToken", self.next_token.as_deref());
         xml.list("PhoneNumbers", &self.phone_numbers, |xml, one| {

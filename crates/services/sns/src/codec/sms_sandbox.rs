@@ -9,7 +9,7 @@ use levada_types::limits::{
 use levada_wire::model::{Pattern, Text, Values};
 use levada_wire::protocol::xml::XmlWriter;
 
-use super::shape::{Answer, Members, Shape};
+use super::shape::{Members, ResponseShape, Shape};
 use super::{SnsError, paging};
 
 static PHONE_NUMBER_PATTERN: Pattern = Pattern::new(r"^(\+[0-9]{8,}|[0-9]{0,9})$", |text| {
@@ -149,7 +149,7 @@ pub struct ListSMSSandboxPhoneNumbersResponse {
     pub next_token: Option<String>,
 }
 
-impl Answer for ListSMSSandboxPhoneNumbersResponse {
+impl ResponseShape for ListSMSSandboxPhoneNumbersResponse {
     fn write_xml(&self, xml: &mut XmlWriter<'_>) {
         xml.list("PhoneNumbers", &self.phone_numbers, |xml, one| {
             xml.text_element("PhoneNumber", &one.phone_number);
@@ -177,7 +177,7 @@ pub struct GetSMSSandboxAccountStatusResponse {
     pub is_in_sandbox: bool,
 }
 
-impl Answer for GetSMSSandboxAccountStatusResponse {
+impl ResponseShape for GetSMSSandboxAccountStatusResponse {
     fn write_xml(&self, xml: &mut XmlWriter<'_>) {
         xml.plain_element("IsInSandbox", self.is_in_sandbox);
     }

@@ -72,7 +72,7 @@ impl Shape for SubscribeRequest {
     }
 }
 
-arn_answer! {
+arn_response! {
     /// The subscription, or [`PENDING_CONFIRMATION`].
     SubscribeResponse, subscription_arn, "SubscriptionArn"
 }

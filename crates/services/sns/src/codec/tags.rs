@@ -7,7 +7,7 @@ use levada_wire::model::Text;
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::SnsError;
-use super::shape::{Answer, Members, Shape};
+use super::shape::{Members, ResponseShape, Shape};
 
 /// `AmazonResourceName`.
 const RESOURCE_ARN: Text = Text::new(None, 1, TAGGED_ARN_LEN_MAX);
@@ -151,7 +151,7 @@ pub struct ListTagsForResourceResponse {
     pub tags: Vec<Tag>,
 }
 
-impl Answer for ListTagsForResourceResponse {
+impl ResponseShape for ListTagsForResourceResponse {
     fn write_xml(&self, xml: &mut XmlWriter<'_>) {
         xml.list("Tags", &self.tags, |xml, tag| {
             xml.text_element("Key", &tag.key);

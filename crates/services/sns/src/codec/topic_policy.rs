@@ -104,7 +104,7 @@ pub(super) fn read(text: &str) -> Result<String, AttributeError> {
             return Err(reject(NO_PRINCIPAL));
         }
     }
-    Ok(statements.into_answered(text))
+    Ok(statements.into_response_text(text))
 }
 
 /// Whether a statement's principals have well-formed account IDs. Their existence is not checked.

@@ -208,9 +208,9 @@ impl Mailer {
             Err(busy) => return Report::not_tried(busy),
         };
         match self.server.send(&self.from, &to, &text).await {
-            Ok(answer) => Report::delivered(
-                Some(answer.code().into()),
-                answer.first_line().unwrap_or_default(),
+            Ok(reply) => Report::delivered(
+                Some(reply.code().into()),
+                reply.first_line().unwrap_or_default(),
             ),
             Err(report) => report,
         }

@@ -16,7 +16,7 @@ use thiserror::Error;
 use levada_outbound::Origin;
 use levada_outbound::Report;
 use levada_outbound::Standing;
-use levada_outbound::{Answer, Call, Client, Endpoint, Version};
+use levada_outbound::{Call, CallResponse, Client, Endpoint, Version};
 
 /// The body of a gateway's requests.
 #[derive(Clone, Debug, PartialEq)]
@@ -237,16 +237,16 @@ impl SmsGateway {
         });
         called
             .await
-            .map_or_else(Report::from, |answer| self.report(&answer))
+            .map_or_else(Report::from, |response| self.report(&response))
     }
 
     /// Classifies a response. A message that was rejected with a 2xx is retried, because gateways have no standard way
     /// to report a transient error, and a retry is cheap.
-    fn report(&self, answer: &Answer) -> Report {
-        let report = answer.report();
-        let is_taken = |success: &Regex| success.is_match(&answer.text());
+    fn report(&self, response: &CallResponse) -> Report {
+        let report = response.report();
+        let is_taken = |success: &Regex| success.is_match(&response.text());
         match &self.success {
-            Some(success) if answer.status.is_success() && !is_taken(success) => {
+            Some(success) if response.status.is_success() && !is_taken(success) => {
                 Report::retry(report.status, report.detail)
             }
             _ => report,

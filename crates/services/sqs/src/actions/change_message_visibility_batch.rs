@@ -17,7 +17,7 @@ pub(super) async fn call(
 ) -> Result<ChangeMessageVisibilityBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
     let (tried, failed) = request.triage();
-    let mut answer = ChangeMessageVisibilityBatchResponse {
+    let mut response = ChangeMessageVisibilityBatchResponse {
         successful: Vec::new(),
         failed,
     };
@@ -30,13 +30,13 @@ pub(super) async fn call(
                 changes.push((claim, u64::from(entry.visibility_timeout_secs()) * 1_000));
                 entries.push(entry);
             }
-            Err(e) => answer
+            Err(e) => response
                 .failed
                 .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
     if changes.is_empty() {
-        return Ok(answer);
+        return Ok(response);
     }
     let results = cx.broker.change_visibility(&queue, &changes).await?;
     if results.len() != entries.len() {
@@ -56,11 +56,11 @@ pub(super) async fn call(
             &entry.receipt_handle,
             entry.visibility_timeout_secs(),
         ) {
-            Ok(()) => answer.successful.push(IdEntry { id: entry.id }),
-            Err(e) => answer
+            Ok(()) => response.successful.push(IdEntry { id: entry.id }),
+            Err(e) => response
                 .failed
                 .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
-    Ok(answer)
+    Ok(response)
 }

@@ -16,7 +16,7 @@ pub(super) async fn call(
 ) -> Result<DeleteMessageBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
     let (tried, failed) = request.triage();
-    let mut answer = DeleteMessageBatchResponse {
+    let mut response = DeleteMessageBatchResponse {
         successful: Vec::new(),
         failed,
     };
@@ -29,13 +29,13 @@ pub(super) async fn call(
                 claims.push(claim);
                 entries.push(entry);
             }
-            Err(e) => answer
+            Err(e) => response
                 .failed
                 .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
     if claims.is_empty() {
-        return Ok(answer);
+        return Ok(response);
     }
     let results = cx.broker.delete(&queue, &claims).await?;
     if results.len() != entries.len() {
@@ -44,11 +44,11 @@ pub(super) async fn call(
     for (entry, result) in entries.into_iter().zip(results) {
         trace::deleted(cx, &queue, &entry.receipt_handle, result);
         match receipts::deleted(result, &entry.receipt_handle) {
-            Ok(()) => answer.successful.push(IdEntry { id: entry.id }),
-            Err(e) => answer
+            Ok(()) => response.successful.push(IdEntry { id: entry.id }),
+            Err(e) => response
                 .failed
                 .push(BatchResultErrorEntry::from_error(entry.id, &e)),
         }
     }
-    Ok(answer)
+    Ok(response)
 }

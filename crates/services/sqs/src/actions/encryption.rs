@@ -30,11 +30,11 @@ pub(super) fn check_wanted(host: &Host, wanted: &QueueAttributes) -> Result<(), 
 }
 
 /// Reports encryption as disabled in a response if the cluster cannot provide it.
-pub(super) fn correct(host: &Host, answered: &mut Vec<(Name, String)>) {
+pub(super) fn correct(host: &Host, attributes: &mut Vec<(Name, String)>) {
     if host.encryption().may_be_claimed() {
         return;
     }
-    answered.retain_mut(|(name, value)| {
+    attributes.retain_mut(|(name, value)| {
         if *name == Name::SqsManagedSseEnabled {
             *value = false.to_string();
         }

@@ -19,7 +19,7 @@ pub(super) async fn call(
     encryption::check_key(cx.host, cx.caller, &queue, encryption::TO_SEND)?;
     let sender_id = cx.caller.user_id();
     let (entries, failed) = request.triage(&facts_of(&queue))?;
-    let mut answer = SendMessageBatchResponse {
+    let mut response = SendMessageBatchResponse {
         successful: Vec::new(),
         failed,
     };
@@ -39,7 +39,7 @@ pub(super) async fn call(
         accepted.push((id, digests, bytes, span));
     }
     if messages.is_empty() {
-        return Ok(answer);
+        return Ok(response);
     }
     let bytes = messages.iter().map(|message| message.payload.len()).sum();
     cx.host
@@ -70,17 +70,17 @@ pub(super) async fn call(
     let duplicates = results.iter().flatten().filter(|sent| sent.duplicate);
     cx.broker
         .count_each(Counted::Deduplicated, queue.id.0, duplicates.map(|_| 1));
-    answer.successful.reserve(results.len());
+    response.successful.reserve(results.len());
     for ((id, digests, _, span), result) in accepted.into_iter().zip(results) {
         if let Ok(sent) = &result {
             trace::sent(cx, &queue, span, sent);
         }
         match result {
-            Ok(sent) => answer.successful.push(SendMessageBatchResultEntry {
+            Ok(sent) => response.successful.push(SendMessageBatchResultEntry {
                 id,
                 sent: outgoing::response(&queue, &sent, digests),
             }),
-            Err(error) => answer.failed.push(BatchResultErrorEntry {
+            Err(error) => response.failed.push(BatchResultErrorEntry {
                 message: format!(
                     "Failed to send the message: {error}. Retry it with the same deduplication ID."
                 ),
@@ -88,5 +88,5 @@ pub(super) async fn call(
             }),
         }
     }
-    Ok(answer)
+    Ok(response)
 }

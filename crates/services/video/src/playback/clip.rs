@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_host::limits::CONNECTION_ANSWERS_BYTES_MAX;
+use levada_host::limits::CONNECTION_RESPONSES_BYTES_MAX;
 use levada_host::web::memory::{Memory, Room, Share, memory};
 use levada_host::web::response::{self, FrameSender, Frames};
 use levada_host::{Failure, Host};
@@ -48,8 +48,8 @@ pub(crate) async fn clip(
     let permit = recording.store.reader_permit();
     let permit = permit.ok_or_else(too_many_readers)?;
     let process = host.process.responses.clone();
-    let own = memory(CONNECTION_ANSWERS_BYTES_MAX);
-    let tables = memory(CONNECTION_ANSWERS_BYTES_MAX);
+    let own = memory(CONNECTION_RESPONSES_BYTES_MAX);
+    let tables = memory(CONNECTION_RESPONSES_BYTES_MAX);
     let (clip, fragments, shares) = build_tables(
         &recording,
         fragments,
@@ -73,7 +73,7 @@ pub(crate) async fn clip(
 }
 
 fn room<'a>(own: &'a Memory, process: &'a Memory) -> Room<'a> {
-    Room::new(own, process, CONNECTION_ANSWERS_BYTES_MAX, false)
+    Room::new(own, process, CONNECTION_RESPONSES_BYTES_MAX, false)
 }
 
 /// Builds the MP4 sample tables, and returns the fragments that they cover. The clip ends where the codecs change.

@@ -48,8 +48,8 @@ pub(super) async fn url(broker: &Client, queue: &str) -> Result<String, Error> {
     let response = broker
         .send(&Request::json(JsonService::Sqs, "GetQueueUrl", body)?)
         .await?;
-    let answer: serde_json::Value = response.json()?;
-    match answer["QueueUrl"].as_str() {
+    let document: serde_json::Value = response.json()?;
+    match document["QueueUrl"].as_str() {
         Some(url) => Ok(url.to_owned()),
         None => Err(response.unexpected()),
     }
@@ -76,8 +76,8 @@ pub(super) async fn send(
     let response = broker
         .send(&Request::json(JsonService::Sqs, "SendMessageBatch", call)?)
         .await?;
-    let answer: serde_json::Value = response.json()?;
-    let entries = |list: &str| answer[list].as_array().map_or(&[][..], Vec::as_slice);
+    let document: serde_json::Value = response.json()?;
+    let entries = |list: &str| document[list].as_array().map_or(&[][..], Vec::as_slice);
     let accepted = entries("Successful").iter();
     let accepted: Vec<usize> = accepted
         .filter_map(|entry| entry["Id"].as_str()?.parse().ok())

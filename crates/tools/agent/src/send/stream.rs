@@ -92,8 +92,8 @@ fn rejected_records(
     member: &str,
     count: usize,
 ) -> Result<Option<Rejected>, Error> {
-    let answer: Value = response.json()?;
-    let results = answer[member].as_array().map_or(&[][..], Vec::as_slice);
+    let document: Value = response.json()?;
+    let results = document[member].as_array().map_or(&[][..], Vec::as_slice);
     if results.len() != count {
         return Err(response.unexpected());
     }

@@ -477,15 +477,15 @@ impl Log {
                 self.is_seen = false;
             }
             Step::Read(_) if self.has_uncommitted => {}
-            Step::Read(answered) => {
+            Step::Read(acked_batches) => {
                 self.is_seen = fs::metadata(self.bench.path("a.log")).unwrap().len() > 0;
                 let batches = self.bench.batches();
                 self.read.extend(texts(&batches));
-                for batch in batches.iter().take(answered) {
+                for batch in batches.iter().take(acked_batches) {
                     self.bench.tailer().commit(batch.ends());
                 }
                 // As when a call never succeeds: nothing more is read until the agent is restarted.
-                self.has_uncommitted = batches.len() > answered;
+                self.has_uncommitted = batches.len() > acked_batches;
                 let now = self.bench.now;
                 self.bench.tailer().save_if_due(now, true);
             }

@@ -12,7 +12,7 @@ use crate::api::{self, Params, decode_xml};
 use crate::documents::PageError;
 use crate::layout::{Page, copied, empty};
 use crate::navigation::breadcrumbs;
-use crate::request::Answer;
+use crate::request::PageResponse;
 use crate::resources::PAGE_SIZE;
 use crate::resources::s3::{self, TRANSFER_BYTES_MAX};
 use crate::view::View;
@@ -246,7 +246,7 @@ pub(crate) async fn object(view: &View<'_>, bucket: &str) -> Result<Page, PageEr
 }
 
 /// The content type is fixed, so that a browser never renders an object in the console's origin.
-pub(crate) async fn download(view: &View<'_>, bucket: &str) -> Result<Answer, PageError> {
+pub(crate) async fn download(view: &View<'_>, bucket: &str) -> Result<PageResponse, PageError> {
     let (response, size) = read(view, bucket, view.item()?, TRANSFER_BYTES_MAX).await?;
     if size > TRANSFER_BYTES_MAX {
         return Err(PageError {
@@ -257,7 +257,7 @@ pub(crate) async fn download(view: &View<'_>, bucket: &str) -> Result<Answer, Pa
             ),
         });
     }
-    Ok(Answer {
+    Ok(PageResponse {
         status: 200,
         content_type: "application/octet-stream",
         body: response.into_body(),

@@ -110,22 +110,25 @@ async fn rows(view: &View<'_>, stream: &str) -> Result<Found, PageError> {
         .filter(is_open)
         .take(SHARDS_MAX)
         .collect();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut span_ms = 0;
     for span in SPANS_MS {
         span_ms = span;
         let read = open.iter().map(|shard| read(view, stream, shard, span));
-        answers = futures::future::try_join_all(read).await?;
+        responses = futures::future::try_join_all(read).await?;
         // Otherwise the span has more records than fit, and the newest would be missing.
-        if answers
+        if responses
             .iter()
-            .all(|answer| answer["MillisBehindLatest"] == 0)
+            .all(|response| response["MillisBehindLatest"] == 0)
         {
             break;
         }
     }
     let (mut rows, mut others) = (Vec::new(), 0);
-    for record in answers.iter().flat_map(|answer| list(&answer["Records"])) {
+    for record in responses
+        .iter()
+        .flat_map(|response| list(&response["Records"]))
+    {
         let data = BASE64_STANDARD
             .decode(text(&record["Data"]))
             .unwrap_or_default();

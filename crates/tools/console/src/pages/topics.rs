@@ -13,7 +13,7 @@ use crate::view::View;
 use crate::{chart, words};
 
 /// Maximum characters of an endpoint's response.
-const ANSWER_CHARS_MAX: usize = 2_000;
+const RESPONSE_CHARS_MAX: usize = 2_000;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let asked = view.ask::<TopicList>("topics/list", json!({ "after": view.query.get("after") }));
@@ -153,7 +153,7 @@ fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest
                     @if let Some(status) = error.status { ", with HTTP status " b { (status) } }
                     ":"
                 }
-                pre dir="auto" tabindex="0" aria-label="Last error" { (words::cut(&error.detail, ANSWER_CHARS_MAX)) }
+                pre dir="auto" tabindex="0" aria-label="Last error" { (words::cut(&error.detail, RESPONSE_CHARS_MAX)) }
             }
             @if let Some(filter) = subscription.filter.as_deref() {
                 details id=(format!("filter-{}", subscription.number)) { summary { "Filter policy" } (crate::widgets::document(filter)) }

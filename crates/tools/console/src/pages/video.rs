@@ -102,8 +102,8 @@ async fn session(view: &View<'_>, name: &str, from_ms: Option<u64>) -> Result<St
             "StartTimestamp": seconds(from_ms.saturating_sub(FRAGMENT_MS_MAX)), "EndTimestamp": seconds(from_ms + SHOWN_MS),
         });
     }
-    let answer = view.call("/GetHLSStreamingSessionURL", request).await?;
-    let HlsSession { url } = parse(answer)?;
+    let response = view.call("/GetHLSStreamingSessionURL", request).await?;
+    let HlsSession { url } = parse(response)?;
     // Use the page's origin, whatever host name the node advertises.
     let path = url.find("/hls/").map_or("", |at| &url[at..]);
     Ok(path

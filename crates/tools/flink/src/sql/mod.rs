@@ -85,9 +85,9 @@ impl SqlGateway {
     /// The server is unreachable, or is not a gateway.
     #[boxed]
     pub async fn version(&self) -> Result<String, FlinkError> {
-        let answer = self.http.get::<Value>(&[VERSION, "info"]).await;
-        let answer = answer.map_err(|error| self.http.foreign_if_unknown(error))?;
-        let version = answer["version"].as_str();
+        let response = self.http.get::<Value>(&[VERSION, "info"]).await;
+        let response = response.map_err(|error| self.http.foreign_if_unknown(error))?;
+        let version = response["version"].as_str();
         let version = version.ok_or_else(|| {
             self.http
                 .foreign("the response contains no Flink version".to_owned())
@@ -232,11 +232,11 @@ impl Operation {
             .http
             .address
             .join(&self.path(&path), &[("rowFormat", "JSON")]);
-        let answer = self
+        let response = self
             .http
             .read(Method::GET, url, Body::None, CALL_MAX)
             .await?;
-        Ok(results::page(answer))
+        Ok(results::page(response))
     }
 
     /// Closes the operation, which also ends a query's job.

@@ -56,7 +56,7 @@ pub enum Change {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Answer {
+pub(super) struct ResultsResponse {
     results: Option<Results>,
     #[serde(rename = "jobID")]
     job: Option<JobId>,
@@ -73,13 +73,13 @@ struct Results {
     data: Vec<Row>,
 }
 
-pub(super) fn page(answer: Answer) -> Page {
-    let (columns, rows) = match answer.results {
+pub(super) fn page(response: ResultsResponse) -> Page {
+    let (columns, rows) = match response.results {
         Some(results) => (results.columns, results.data),
         None => Default::default(),
     };
     // /v2/sessions/S/operations/O/result/1?rowFormat=JSON
-    let next = answer.next_result_uri.as_deref().and_then(|uri| {
+    let next = response.next_result_uri.as_deref().and_then(|uri| {
         let path = uri.split('?').next()?;
         path.rsplit('/').next()?.parse().ok()
     });
@@ -87,8 +87,8 @@ pub(super) fn page(answer: Answer) -> Page {
         columns,
         rows,
         next,
-        job: answer.job,
-        is_query: answer.is_query_result,
+        job: response.job,
+        is_query: response.is_query_result,
     }
 }
 

@@ -229,10 +229,10 @@ impl Exchange {
         let mut at = 1;
         loop {
             let opening = timeout(CONNECT_MAX, self.open(nodes.client(at), &call));
-            if let Ok(Some((open, answers))) = opening.await {
+            if let Ok(Some((open, responses))) = opening.await {
                 let begun = Instant::now();
                 self.begin();
-                self.listen(answers).await;
+                self.listen(responses).await;
                 self.end();
                 drop(open);
                 if begun.elapsed() > CALL_PAUSE_MAX {
@@ -289,12 +289,12 @@ impl Exchange {
         state.turns.retain(|_, turn| matches!(turn, Turn::AtWork));
     }
 
-    async fn listen(&self, mut answers: StreamingResponse) {
+    async fn listen(&self, mut responses: StreamingResponse) {
         let (mut reader, mut heard) = (Reader::default(), Instant::now());
         let mut beats = interval(BEAT_EVERY);
         loop {
             tokio::select! {
-                chunk = answers.chunk() => {
+                chunk = responses.chunk() => {
                     let Ok(Some(data)) = chunk else {
                         return;
                     };

@@ -211,18 +211,18 @@ impl Line {
         };
         match self.persist(&call).await {
             Err(error) if error.code() == "ResourceConflictException" => Ok(()),
-            answered => answered.map(|_| ()),
+            completed => completed.map(|_| ()),
         }
     }
 
     /// Submits a result, if any, and polls for the next invocation. Returns `None` if the poll times out.
     pub(crate) async fn next(&mut self, call: &Request) -> Result<Option<Event>, Error> {
-        let answer = self.persist(call).await?;
-        if answer.status == StatusCode::NO_CONTENT {
+        let response = self.persist(call).await?;
+        if response.status == StatusCode::NO_CONTENT {
             return Ok(None);
         }
-        let unexpected = answer.unexpected();
-        event(answer).map(Some).ok_or(unexpected)
+        let unexpected = response.unexpected();
+        event(response).map(Some).ok_or(unexpected)
     }
 }
 
@@ -281,8 +281,8 @@ impl Event {
     }
 }
 
-fn event(mut answer: Response) -> Option<Event> {
-    let headers = &mut answer.headers;
+fn event(mut response: Response) -> Option<Event> {
+    let headers = &mut response.headers;
     let timeout_ms = headers.get(TIMEOUT_MS)?.to_str().ok()?.parse().ok()?;
     let timeout = Duration::from_millis(timeout_ms);
     let client_context = headers.get(CLIENT_CONTEXT);
@@ -296,7 +296,7 @@ fn event(mut answer: Response) -> Option<Event> {
         function_arn: headers.remove(FUNCTION_ARN)?,
         client_context,
         trace: headers.remove(TRACE),
-        body: answer.body,
+        body: response.body,
     })
 }
 

@@ -49,7 +49,7 @@ fn work() {
         let event: Value = serde_json::from_slice(&event).unwrap();
         let text = event["text"].as_str().unwrap_or_default();
         let mut kind = "response";
-        let mut answer = event.to_string().into_bytes();
+        let mut response = event.to_string().into_bytes();
         match event["do"].as_str().unwrap_or_default() {
             "say" => {
                 writeln!(std::io::stdout(), "{text}").unwrap();
@@ -60,11 +60,11 @@ fn work() {
                     .filter(|(name, _)| name.starts_with("AWS_") || name.starts_with("LEVADA_"))
                     .map(|(name, value)| (name, value.into()))
                     .collect();
-                answer = json!({"variables": found, "head": head}).to_string().into();
+                response = json!({"variables": found, "head": head}).to_string().into();
             }
             "fail" => {
                 kind = "error";
-                answer = json!({"errorType": "Oops", "errorMessage": text})
+                response = json!({"errorType": "Oops", "errorMessage": text})
                     .to_string()
                     .into();
             }
@@ -82,7 +82,7 @@ fn work() {
                     std::thread::sleep(std::time::Duration::from_millis(5));
                 }
             }
-            "much" => answer = vec![b'x'; 7 * 1024 * 1024],
+            "much" => response = vec![b'x'; 7 * 1024 * 1024],
             "wait" => {
                 let file = std::path::Path::new(text);
                 std::fs::write(file.with_extension("begun"), "").unwrap();
@@ -92,7 +92,7 @@ fn work() {
             }
             _ => {}
         }
-        let (said, _) = api.ask("POST", &format!("invocation/{id}/{kind}"), &answer);
+        let (said, _) = api.ask("POST", &format!("invocation/{id}/{kind}"), &response);
         let status = if event["do"] == "much" { "413" } else { "202" };
         assert!(said.starts_with(&format!("HTTP/1.1 {status} ")), "{said}");
         if event["do"] == "leave" {

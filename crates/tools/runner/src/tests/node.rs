@@ -140,7 +140,7 @@ async fn serve(listener: TcpListener, shared: Arc<Shared>) {
         connections.spawn(async move {
             let service = service_fn(|request| {
                 let shared = Arc::clone(&shared);
-                async move { Ok::<_, Infallible>(answer(request, &shared).await) }
+                async move { Ok::<_, Infallible>(handle_request(request, &shared).await) }
             });
             let http = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
             let _ = http.await;
@@ -148,7 +148,7 @@ async fn serve(listener: TcpListener, shared: Arc<Shared>) {
     }
 }
 
-async fn answer(request: Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>> {
+async fn handle_request(request: Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     let path = head.uri.path();
@@ -158,19 +158,19 @@ async fn answer(request: Request<Incoming>, shared: &Shared) -> Response<Full<By
     let said = String::from_utf8_lossy(&body);
     let asked = format!("{} {path} {said}", head.method);
     shared.requests.lock().unwrap().push(asked);
-    let answer = json!({
+    let response = json!({
         "arn": "arn:aws:lambda:us-east-1:000000000000:function:f",
         "timeout_secs": 3, "memory_mb": shared.memory_mb,
         "environment": {super::function::ACT: shared.act},
     });
     let is_there = said.contains("orders");
-    let mut answer = Response::new(Full::new(Bytes::from(answer.to_string())));
+    let mut response = Response::new(Full::new(Bytes::from(response.to_string())));
     if is_there {
-        *answer.status_mut() = http::StatusCode::CONFLICT;
+        *response.status_mut() = http::StatusCode::CONFLICT;
         let kind = "ResourceConflictException".parse().unwrap();
-        answer.headers_mut().insert("x-amzn-errortype", kind);
+        response.headers_mut().insert("x-amzn-errortype", kind);
     }
-    answer
+    response
 }
 
 async fn next(headers: &HeaderMap, body: &Bytes, shared: &Shared) -> Response<Full<Bytes>> {
@@ -228,7 +228,7 @@ async fn next(headers: &HeaderMap, body: &Bytes, shared: &Shared) -> Response<Fu
     let Ok((id, event)) = tokio::time::timeout(WAIT, taken).await else {
         return nothing();
     };
-    let mut answer = Response::new(Full::new(Bytes::from(event.to_string())));
+    let mut response = Response::new(Full::new(Bytes::from(event.to_string())));
     for (name, value) in [
         ("levada-invocation", id.as_str()),
         ("levada-timeout-ms", &shared.timeout_ms.to_string()),
@@ -240,7 +240,7 @@ async fn next(headers: &HeaderMap, body: &Bytes, shared: &Shared) -> Response<Fu
         ("levada-trace", "Root=1"),
     ] {
         let name = http::HeaderName::from_bytes(name.as_bytes()).unwrap();
-        answer.headers_mut().insert(name, value.parse().unwrap());
+        response.headers_mut().insert(name, value.parse().unwrap());
     }
-    answer
+    response
 }

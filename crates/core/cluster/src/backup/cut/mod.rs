@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_types::{NodeId, PartitionId};
 
-pub(crate) use self::peer::answer;
+pub(crate) use self::peer::handle_request;
 use self::peer::{Failure, Indexes, Request, call};
 pub(crate) use self::registry::Cuts;
 use super::remote;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use levada_replica::Group;
-use levada_router::{Question, method};
+use levada_router::{PeerRequest, method};
 use levada_rpc::{CallError, Class, RemoteError};
 use levada_types::{NodeId, PartitionId, boxed};
 use serde::{Deserialize, Serialize};
@@ -84,8 +84,11 @@ pub(super) async fn call(
     }
 }
 
-pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Bytes, RemoteError> {
-    let request = serde_json::from_slice(&question.body).map_err(method::malformed)?;
+pub(crate) async fn handle_request(
+    cluster: &Cluster,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let request = serde_json::from_slice(&peer_request.body).map_err(method::malformed)?;
     let indexes = execute(cluster, request)
         .await
         .map_err(|reason| RemoteError::new(method::UNREADABLE, reason))?;

@@ -20,7 +20,7 @@ mod set;
 mod writer;
 
 pub use client::Node;
-pub(crate) use node::{Runs, answer};
+pub(crate) use node::{Runs, handle_request};
 pub use protocol::{Fetch, Started};
 pub use restore::{Listed, list, restore};
 pub use set::{Store, is_backup_set};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use levada_replica::proto::SnapshotChunk;
 use levada_replica::{Frozen, Group};
-use levada_router::{Question, Router, method};
+use levada_router::{PeerRequest, Router, method};
 use levada_rpc::{Class, RemoteError};
 
 use levada_types::{NodeId, PartitionId, boxed};
@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::image::{Image, chunks};
-use super::protocol::{Fetch, ImageInfo, Opened, PeerRequest, READ_BYTES_MAX, Started, Step};
+use super::protocol::{Fetch, ForwardedRequest, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
 use crate::Cluster;
 use crate::backup::capture::Capture;
 use crate::backup::payloads::Payloads;
@@ -169,7 +169,7 @@ impl Operator {
         if node == router.node() {
             return execute(&self.cluster, fetch).await;
         }
-        let response = call(router, node, &PeerRequest::Fetch(fetch), FETCH_TIMEOUT).await;
+        let response = call(router, node, &ForwardedRequest::Fetch(fetch), FETCH_TIMEOUT).await;
         response
             .map_err(|error| rejected(format!("failed to read {partition} from {node}: {error}")))
     }
@@ -178,7 +178,7 @@ impl Operator {
 async fn call(
     router: &Router,
     node: NodeId,
-    request: &PeerRequest,
+    request: &ForwardedRequest,
     timeout: Duration,
 ) -> Result<Bytes, OperationError> {
     let peer = router
@@ -192,9 +192,12 @@ async fn call(
 }
 
 /// Handles a request that another node forwards.
-pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Bytes, RemoteError> {
-    let PeerRequest::Fetch(fetch) =
-        serde_json::from_slice(&question.body).map_err(method::malformed)?;
+pub(crate) async fn handle_request(
+    cluster: &Cluster,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let ForwardedRequest::Fetch(fetch) =
+        serde_json::from_slice(&peer_request.body).map_err(method::malformed)?;
     execute(cluster, fetch)
         .await
         .map_err(|error| RemoteError::new(method::UNREADABLE, error.to_string()))

@@ -55,7 +55,7 @@ pub(super) enum Step {
 /// A request between nodes.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum PeerRequest {
+pub(super) enum ForwardedRequest {
     Fetch(Fetch),
 }
 

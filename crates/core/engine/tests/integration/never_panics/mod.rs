@@ -440,13 +440,13 @@ fn proposal() -> BoxedStrategy<(u64, proto::Proposal)> {
     // Mostly the near future, because time never moves back after a large jump.
     let at = prop_oneof![30 => 0..400_000_u64, 1 => number()];
     (at, number(), number(), number(), commands)
-        .prop_map(|(at, origin, sequence, answered_through, commands)| {
+        .prop_map(|(at, origin, sequence, acknowledged_through, commands)| {
             (
                 at,
                 proto::Proposal {
                     origin,
                     sequence,
-                    answered_through,
+                    acknowledged_through,
                     commands,
                 },
             )

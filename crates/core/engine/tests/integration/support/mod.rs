@@ -80,7 +80,7 @@ impl Node {
         let proposal = proto::Proposal {
             origin: ORIGIN,
             sequence: self.sequence,
-            answered_through: self.sequence.saturating_sub(3),
+            acknowledged_through: self.sequence.saturating_sub(3),
             commands,
         };
         let outcomes = self.propose(at, proposal.clone());

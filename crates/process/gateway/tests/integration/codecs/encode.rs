@@ -94,9 +94,9 @@ fn task() -> MessageMoveTask {
     }
 }
 
-type Answers = Vec<(&'static str, sqs::Response)>;
+type Responses = Vec<(&'static str, sqs::Response)>;
 
-fn of_messages() -> Answers {
+fn of_messages() -> Responses {
     use sqs::Response as R;
     let simple_send = SendMessageResponse {
         md5_of_message_attributes: None,
@@ -157,7 +157,7 @@ fn of_messages() -> Answers {
     ]
 }
 
-fn of_queues() -> Answers {
+fn of_queues() -> Responses {
     use sqs::Response as R;
     let attributes = vec![
         (
@@ -227,7 +227,7 @@ fn of_queues() -> Answers {
     ]
 }
 
-fn of_tasks() -> Answers {
+fn of_tasks() -> Responses {
     use sqs::Response as R;
     let done = MessageMoveTask {
         task_handle: None,
@@ -261,7 +261,7 @@ fn of_tasks() -> Answers {
 }
 
 /// Sorted by name, like the transcript.
-fn responses() -> Answers {
+fn responses() -> Responses {
     let mut all = [of_messages(), of_queues(), of_tasks()].concat();
     all.sort_by_key(|(action, _)| *action);
     all
@@ -487,7 +487,7 @@ fn every_error_code_has_the_expected_http_status() {
 }
 
 /// The response to a request that is signed for `service`.
-fn answered_to(method: Method, uri: &'static str, service: &str) -> (u16, &'static str, String) {
+fn response_to(method: Method, uri: &'static str, service: &str) -> (u16, &'static str, String) {
     let value = format!(
         "AWS4-HMAC-SHA256 Credential=any/20260101/eu-west-3/{service}/aws4_request, SignedHeaders=host, Signature=00"
     );
@@ -543,12 +543,12 @@ fn unsupported_service_error_uses_the_protocol_of_that_service() {
             "text/xml",
         ),
     ] {
-        let (got, kind, body) = answered_to(method, uri, service);
+        let (got, kind, body) = response_to(method, uri, service);
         assert_eq!((got, kind), (status, content_type), "{service}: {body}");
         let words = format!("Levada does not serve {service}. Set Levada's endpoint");
         assert!(body.contains(&words), "{service}: {body}");
     }
-    let (status, _, body) = answered_to(Method::POST, "/?Action=Fly", "sqs");
+    let (status, _, body) = response_to(Method::POST, "/?Action=Fly", "sqs");
     assert_eq!(status, 400);
     assert!(body.contains("The action Fly is not valid for this endpoint."));
 }

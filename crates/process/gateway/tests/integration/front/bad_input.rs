@@ -45,12 +45,12 @@ async fn invalid_requests_are_rejected_in_the_callers_protocol() {
     let front = Front::with_node().await;
     let mut client = front.connect().await;
     for (what, request, status, words) in invalid_requests() {
-        let answer = client.exchange(&request).await;
-        assert_eq!(answer.status, status, "{what}: {answer:?}");
-        let known = answer.body.contains(words) || answer.head.contains(words);
-        assert!(known, "{what}: {answer:?}");
+        let response = client.exchange(&request).await;
+        assert_eq!(response.status, status, "{what}: {response:?}");
+        let known = response.body.contains(words) || response.head.contains(words);
+        assert!(known, "{what}: {response:?}");
         assert_eq!(
-            answer.header("x-amzn-requestid").map(str::len),
+            response.header("x-amzn-requestid").map(str::len),
             Some(36),
             "{what}"
         );
@@ -71,15 +71,15 @@ async fn invalid_requests_are_rejected_in_the_callers_protocol() {
 #[tokio::test]
 async fn calls_return_503_until_the_node_has_started() {
     let front = Front::alone().await;
-    let answer = front.connect().await.call("ListQueues", "{}").await;
-    assert_eq!(answer.status, 503);
+    let response = front.connect().await.call("ListQueues", "{}").await;
+    assert_eq!(response.status, 503);
     assert_eq!(
-        answer.header("x-amzn-query-error"),
+        response.header("x-amzn-query-error"),
         Some("ServiceUnavailable;Receiver")
     );
     assert!(
-        answer.body.contains("ServiceUnavailableException"),
-        "{answer:?}"
+        response.body.contains("ServiceUnavailableException"),
+        "{response:?}"
     );
 }
 
@@ -104,10 +104,10 @@ async fn oversized_request_head_returns_431() {
         let mut client = front.connect().await;
         // The server may close the connection before all of it is sent.
         let _ = client.stream.write_all(bomb.as_bytes()).await;
-        let answer = client.answer().await;
-        assert!(answer.is_none_or(|answer| matches!(answer.status, 414 | 431)));
+        let response = client.read_response().await;
+        assert!(response.is_none_or(|response| matches!(response.status, 414 | 431)));
         assert!(
-            client.answer().await.is_none(),
+            client.read_response().await.is_none(),
             "and the connection is closed"
         );
     }
@@ -131,8 +131,8 @@ async fn malformed_http_gets_an_error_response_before_the_connection_closes() {
         ),
         ("too many headers", &*too_many, 431),
     ] {
-        let answer = front.connect().await.exchange(bytes).await;
-        assert_eq!(answer.status, status, "{what}");
+        let response = front.connect().await.exchange(bytes).await;
+        assert_eq!(response.status, status, "{what}");
     }
 }
 
@@ -144,8 +144,8 @@ async fn response_does_not_wait_for_an_incomplete_next_request() {
     for rest in ["\r\n", &request[..20]] {
         let mut client = front.connect().await;
         let asked = client.exchange(format!("{request}{rest}"));
-        let answer = tokio::time::timeout(std::time::Duration::from_secs(10), asked).await;
-        assert_eq!(answer.expect("a response").status, 503, "{rest:?}");
+        let response = tokio::time::timeout(std::time::Duration::from_secs(10), asked).await;
+        assert_eq!(response.expect("a response").status, 503, "{rest:?}");
     }
 }
 
@@ -157,14 +157,14 @@ async fn body_with_an_oversized_content_length_is_not_read() {
     let head = format!(
         "POST / HTTP/1.1\r\nHost: h\r\nX-Amz-Target: AmazonSQS.SendMessage\r\nContent-Length: {length}\r\n\r\n"
     );
-    let answer = client.exchange(head).await;
+    let response = client.exchange(head).await;
     assert_eq!(
-        (answer.status, answer.header("connection")),
+        (response.status, response.header("connection")),
         (413, Some("close")),
-        "{answer:?}"
+        "{response:?}"
     );
-    assert!(answer.body.contains("RequestEntityTooLarge"));
-    assert!(client.answer().await.is_none());
+    assert!(response.body.contains("RequestEntityTooLarge"));
+    assert!(client.read_response().await.is_none());
 }
 
 #[tokio::test]
@@ -180,8 +180,8 @@ async fn chunked_body_is_rejected_at_the_size_limit() {
         sent += 0x10000;
     }
     assert!(sent < 64 * 1024 * 1024, "{sent} bytes were accepted");
-    let answer = client.answer().await;
-    assert!(answer.is_none_or(|answer| answer.status == 413));
+    let response = client.read_response().await;
+    assert!(response.is_none_or(|response| response.status == 413));
 }
 
 #[tokio::test]
@@ -195,9 +195,9 @@ async fn truncated_body_does_not_affect_other_clients() {
         client.stream.shutdown().await.unwrap();
         assert!(
             client
-                .answer()
+                .read_response()
                 .await
-                .is_none_or(|answer| answer.status == 400)
+                .is_none_or(|response| response.status == 400)
         );
     }
     assert_eq!(
@@ -215,14 +215,14 @@ async fn slow_body_times_out() {
         .await;
     // No more data is sent, so the paused clock advances to the next timer.
     let begun = tokio::time::Instant::now();
-    let answer = client.answer().await.unwrap();
+    let response = client.read_response().await.unwrap();
     assert!(begun.elapsed() >= limits::BODY_READ_MAX);
     assert_eq!(
-        (answer.status, answer.header("connection")),
+        (response.status, response.header("connection")),
         (400, Some("close")),
-        "{answer:?}"
+        "{response:?}"
     );
-    assert!(answer.body.contains("RequestTimeout"));
+    assert!(response.body.contains("RequestTimeout"));
 }
 
 #[tokio::test]
@@ -233,10 +233,10 @@ async fn body_of_several_mebibytes_is_read_completely() {
         r#"{{"QueueUrl":"http://h/000000000000/q","MessageBody":"{}"}}"#,
         "\\u0061".repeat(1_000_000)
     );
-    let answer = client.call("SendMessage", &body).await;
+    let response = client.call("SendMessage", &body).await;
     assert_eq!(
-        answer.status, 503,
-        "the body is read, and 503 means no node: {answer:?}"
+        response.status, 503,
+        "the body is read, and 503 means no node: {response:?}"
     );
 }
 
@@ -253,9 +253,9 @@ async fn non_http_traffic_is_rejected() {
         let _ = client.stream.shutdown().await;
         assert!(
             client
-                .answer()
+                .read_response()
                 .await
-                .is_none_or(|answer| answer.status == 400)
+                .is_none_or(|response| response.status == 400)
         );
     }
 }
@@ -270,12 +270,12 @@ async fn admin_pages_are_served_on_the_api_port() {
         ("/metrics", 200, "levada_ready 0"),
         ("/_levada/status", 200, "{}"),
     ] {
-        let answer = client
+        let response = client
             .exchange(format!("GET {path} HTTP/1.1\r\nHost: h\r\n\r\n"))
             .await;
-        assert_eq!(answer.status, status, "{path}");
-        assert!(answer.body.contains(words), "{path}: {answer:?}");
-        let length = answer.header("content-length").unwrap();
+        assert_eq!(response.status, status, "{path}");
+        assert!(response.body.contains(words), "{path}: {response:?}");
+        let length = response.header("content-length").unwrap();
         client
             .send(format!("HEAD {path} HTTP/1.1\r\nHost: h\r\n\r\n"))
             .await;

@@ -1,10 +1,10 @@
 //! Requests from browsers: foreign origins, configured origins, and the welcome page.
 
-use crate::front::support::{Answer, Front};
+use crate::front::support::{Front, Response};
 
 const CALL: &str = "Action=SendMessage&QueueUrl=q&MessageBody=b";
 
-async fn ask(front: &Front, method: &str, target: &str, headers: &str, body: &str) -> Answer {
+async fn ask(front: &Front, method: &str, target: &str, headers: &str, body: &str) -> Response {
     let length = body.len();
     let request = format!(
         "{method} {target} HTTP/1.1\r\nHost: localhost:4566\r\nContent-Length: {length}\r\n{headers}\r\n{body}"
@@ -30,11 +30,11 @@ async fn foreign_origin_is_rejected_and_configured_origin_gets_cors_headers() {
     );
 
     let named = "Origin: https://app.example\r\nSec-Fetch-Site: cross-site\r\n";
-    let answered = ask(&front, "POST", "/", named, CALL).await;
-    assert_eq!(answered.status, 503, "there is no node: {answered:?}");
-    let shown = answered.header("access-control-allow-origin");
+    let allowed = ask(&front, "POST", "/", named, CALL).await;
+    assert_eq!(allowed.status, 503, "there is no node: {allowed:?}");
+    let shown = allowed.header("access-control-allow-origin");
     assert_eq!(shown, Some("https://app.example"));
-    let exposed = answered.header("access-control-expose-headers").unwrap();
+    let exposed = allowed.header("access-control-expose-headers").unwrap();
     assert!(exposed.contains("x-amzn-requestid"));
 }
 

@@ -79,7 +79,7 @@ async fn pipelined_requests_are_served() {
         .send(json_call("SendMessage", &send).repeat(20))
         .await;
     for _ in 0..20 {
-        assert_eq!(client.answer().await.unwrap().status, 200);
+        assert_eq!(client.read_response().await.unwrap().status, 200);
     }
     front.end().await;
 }
@@ -96,15 +96,15 @@ async fn batch_reports_failures_per_entry() {
         { "Id": "late", "MessageBody": "x", "DelaySeconds": 901 },
         { "Id": "also", "MessageBody": "y" },
     ]);
-    let answer = client
+    let response = client
         .call(
             "SendMessageBatch",
             &json!({ "QueueUrl": url, "Entries": entries }).to_string(),
         )
         .await;
     let ids = |list: &str| -> Vec<String> {
-        let answer = answer.json();
-        answer[list]
+        let response = response.json();
+        response[list]
             .as_array()
             .unwrap()
             .iter()
@@ -118,18 +118,18 @@ async fn batch_reports_failures_per_entry() {
             vec!["empty".into(), "late".into()]
         )
     );
-    assert_eq!(answer.json()["Failed"][1]["SenderFault"], true);
+    assert_eq!(response.json()["Failed"][1]["SenderFault"], true);
     let bad = json!([{ "Id": "a", "ReceiptHandle": "x" }, { "Id": "b", "ReceiptHandle": "" }]);
-    let answer = client
+    let response = client
         .call(
             "DeleteMessageBatch",
             &json!({ "QueueUrl": url, "Entries": bad }).to_string(),
         )
         .await;
     assert_eq!(
-        answer.json()["Failed"].as_array().unwrap().len(),
+        response.json()["Failed"].as_array().unwrap().len(),
         2,
-        "{answer:?}"
+        "{response:?}"
     );
     front.end().await;
 }
@@ -146,10 +146,10 @@ async fn access_to_a_queue_of_another_account_is_denied() {
         &format!("\r\nAuthorization: {signature}\r\n"),
         1,
     );
-    let answer = client.exchange(foreign).await;
-    assert_eq!(answer.status, 403, "{answer:?}");
+    let response = client.exchange(foreign).await;
+    assert_eq!(response.status, 403, "{response:?}");
     assert_eq!(
-        answer.header("x-amzn-query-error"),
+        response.header("x-amzn-query-error"),
         Some("AccessDenied;Sender")
     );
     front.end().await;

@@ -24,10 +24,10 @@ async fn shutdown_ends_long_polls_with_an_empty_response() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     front.listening.stop(Duration::from_secs(5)).await;
-    let answer = poll.await.unwrap();
-    assert_eq!((answer.status, answer.body.as_str()), (200, "{}"));
+    let response = poll.await.unwrap();
+    assert_eq!((response.status, response.body.as_str()), (200, "{}"));
     assert!(
-        client.answer().await.is_none(),
+        client.read_response().await.is_none(),
         "an idle connection is closed"
     );
     assert!(
@@ -47,7 +47,7 @@ async fn shutdown_closes_a_connection_with_an_incomplete_request() {
         tokio::task::yield_now().await;
     }
     front.listening.stop(Duration::from_millis(100)).await;
-    assert!(client.answer().await.is_none());
+    assert!(client.read_response().await.is_none());
     while front.metrics.connections() > 0 {
         tokio::task::yield_now().await;
     }

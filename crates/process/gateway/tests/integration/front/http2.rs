@@ -58,16 +58,16 @@ async fn http2_with_prior_knowledge_is_accepted() {
             .unwrap()
     };
     // Several concurrent requests on one connection.
-    let answers: Vec<_> = (0..8)
+    let responses: Vec<_> = (0..8)
         .map(|_| sender.send_request(request("/", "{}")))
         .collect();
-    for answer in answers {
-        let answer = answer.await.unwrap();
+    for response in responses {
+        let response = response.await.unwrap();
         assert_eq!(
-            (answer.version(), answer.status().as_u16()),
+            (response.version(), response.status().as_u16()),
             (http::Version::HTTP_2, 400)
         );
-        let body = answer.into_body().collect().await.unwrap().to_bytes();
+        let body = response.into_body().collect().await.unwrap().to_bytes();
         assert!(String::from_utf8_lossy(&body).contains("UnknownOperationException"));
     }
     let head_bomb = http::Request::get("http://queues:1/")
@@ -75,5 +75,5 @@ async fn http2_with_prior_knowledge_is_accepted() {
         .body(Full::default())
         .unwrap();
     let rejected = sender.send_request(head_bomb).await;
-    assert!(rejected.is_err() || rejected.is_ok_and(|answer| answer.status() == 431));
+    assert!(rejected.is_err() || rejected.is_ok_and(|response| response.status() == 431));
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_gateway::{
-    Admin, AdminAnswer, Gateway, GatewayOptions, Listening, Operation, RequestMetrics, listen,
+    Admin, AdminResponse, Gateway, GatewayOptions, Listening, Operation, RequestMetrics, listen,
 };
 use levada_host::{Host, Options};
 use levada_identity::Identity;
@@ -34,7 +34,7 @@ impl Admin for Pages {
     }
     fn operate(&self, name: &str, body: Bytes) -> Operation {
         let body = format!("{name} {}", String::from_utf8_lossy(&body)).into();
-        Box::pin(std::future::ready(AdminAnswer {
+        Box::pin(std::future::ready(AdminResponse {
             status: 409,
             content_type: "text/plain",
             body,
@@ -137,13 +137,13 @@ pub(crate) struct Client {
 
 /// A parsed HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) head: String,
     pub(crate) body: String,
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn json(&self) -> serde_json::Value {
         serde_json::from_str(&self.body).unwrap_or_else(|e| panic!("{e}: {self:?}"))
     }
@@ -170,10 +170,10 @@ impl Client {
     }
 
     /// Reads the next response. Returns `None` if the connection closes first.
-    pub(crate) async fn answer(&mut self) -> Option<Answer> {
+    pub(crate) async fn read_response(&mut self) -> Option<Response> {
         loop {
-            if let Some(answer) = self.parse() {
-                return Some(answer);
+            if let Some(response) = self.parse() {
+                return Some(response);
             }
             // A reset counts as a close: the server causes one by closing with unread data.
             match self.stream.read_buf(&mut self.buffer).await {
@@ -184,7 +184,7 @@ impl Client {
     }
 
     /// Reads the next response without a body, whatever its `Content-Length`.
-    pub(crate) async fn head(&mut self) -> Answer {
+    pub(crate) async fn head(&mut self) -> Response {
         let end = loop {
             if let Some(end) = self.buffer.windows(4).position(|w| w == b"\r\n\r\n") {
                 break end + 4;
@@ -194,40 +194,40 @@ impl Client {
         let head: Vec<u8> = self.buffer.drain(..end).collect();
         assert!(self.buffer.is_empty(), "a body follows");
         let head = String::from_utf8(head).unwrap();
-        Answer {
+        Response {
             status: head[9..12].parse().unwrap(),
             head,
             body: String::new(),
         }
     }
 
-    fn parse(&mut self) -> Option<Answer> {
+    fn parse(&mut self) -> Option<Response> {
         let end = self.buffer.windows(4).position(|w| w == b"\r\n\r\n")? + 4;
         let head = String::from_utf8(self.buffer[..end].to_vec()).unwrap();
-        let mut answer = Answer {
+        let mut response = Response {
             status: head[9..12].parse().unwrap(),
             head,
             body: String::new(),
         };
-        let length: usize = answer
+        let length: usize = response
             .header("content-length")
             .map_or(0, |n| n.parse().unwrap());
         if self.buffer.len() < end + length {
             return None;
         }
-        answer.body = String::from_utf8(self.buffer[end..end + length].to_vec()).unwrap();
+        response.body = String::from_utf8(self.buffer[end..end + length].to_vec()).unwrap();
         self.buffer.drain(..end + length);
-        Some(answer)
+        Some(response)
     }
 
     /// Sends a request and reads its response.
-    pub(crate) async fn exchange(&mut self, bytes: impl AsRef<[u8]>) -> Answer {
+    pub(crate) async fn exchange(&mut self, bytes: impl AsRef<[u8]>) -> Response {
         self.send(bytes).await;
-        self.answer().await.expect("the connection ended")
+        self.read_response().await.expect("the connection ended")
     }
 
     /// Calls an action in JSON.
-    pub(crate) async fn call(&mut self, action: &str, body: &str) -> Answer {
+    pub(crate) async fn call(&mut self, action: &str, body: &str) -> Response {
         self.exchange(json_call(action, body)).await
     }
 }

@@ -74,9 +74,9 @@ async fn ask_by_http2(stream: TlsStream<TcpStream>) -> String {
         .header("x-amz-target", "AmazonSQS.Nothing")
         .body(Full::new(Bytes::from_static(b"{}")))
         .unwrap();
-    let answer = sender.send_request(request).await.unwrap();
-    assert_eq!(answer.version(), http::Version::HTTP_2);
-    let body = answer.into_body().collect().await.unwrap().to_bytes();
+    let response = sender.send_request(request).await.unwrap();
+    assert_eq!(response.version(), http::Version::HTTP_2);
+    let body = response.into_body().collect().await.unwrap().to_bytes();
     connection.abort();
     String::from_utf8_lossy(&body).into_owned()
 }

@@ -160,14 +160,14 @@ impl Inbox for MemoryInbox {
 /// An endpoint with scripted responses.
 struct Endpoint<F> {
     takes: Duration,
-    answer: F,
+    respond: F,
     tried: Mutex<Vec<(Instant, Standing)>>,
 }
 
-fn endpoint<F>(takes: Duration, answer: F) -> Arc<Endpoint<F>> {
+fn endpoint<F>(takes: Duration, respond: F) -> Arc<Endpoint<F>> {
     Arc::new(Endpoint {
         takes,
-        answer,
+        respond,
         tried: Mutex::default(),
     })
 }
@@ -179,7 +179,7 @@ impl<F: Fn(u64, Instant) -> Report + Send + Sync + 'static> Transport for Endpoi
         let now = Instant::now();
         self.tried.lock().unwrap().push((now, standing));
         tokio::time::sleep(self.takes).await;
-        (self.answer)(*message, now)
+        (self.respond)(*message, now)
     }
 }
 

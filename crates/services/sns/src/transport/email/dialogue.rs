@@ -89,11 +89,11 @@ impl Step {
     }
 
     /// Checks the severity of a reply. An unexpected one means that the client and the server are out of sync.
-    fn expect(self, answer: &Response, kind: Severity) -> Result<(), Report> {
-        if answer.code().severity == kind {
+    fn expect(self, reply: &Response, kind: Severity) -> Result<(), Report> {
+        if reply.code().severity == kind {
             return Ok(());
         }
-        let code = answer.code();
+        let code = reply.code();
         let why = format!("the mail server responded with {code} {self}");
         Err(Report::retry(Some(code.into()), why))
     }
@@ -167,8 +167,8 @@ impl Server {
         self.step(Step::Sender, sender).await?;
         let recipient = connection.command(Rcpt::new(to.clone(), Vec::new()));
         self.step(Step::Recipient, recipient).await?;
-        let answer = self.step(Step::Data, connection.command(Data)).await?;
-        Step::Data.expect(&answer, Severity::PositiveIntermediate)?;
+        let reply = self.step(Step::Data, connection.command(Data)).await?;
+        Step::Data.expect(&reply, Severity::PositiveIntermediate)?;
 
         handover::begun();
         let sent = self.step(Step::Text, connection.message(text)).await;
@@ -177,10 +177,10 @@ impl Server {
         {
             return sent;
         }
-        let answer = sent.inspect_err(|_| handover::settled())?;
-        Step::Text.expect(&answer, Severity::PositiveCompletion)?;
+        let reply = sent.inspect_err(|_| handover::settled())?;
+        Step::Text.expect(&reply, Severity::PositiveCompletion)?;
         handover::settled();
-        Ok(answer)
+        Ok(reply)
     }
 
     async fn step<T>(

@@ -119,7 +119,7 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
             return Ok(None);
         }
         let line = line.trim_end();
-        let answer = match line.split([' ', ':']).next().unwrap_or("") {
+        let reply = match line.split([' ', ':']).next().unwrap_or("") {
             "EHLO" if offers_tls => "250-stand-in\r\n250 STARTTLS".to_owned(),
             "EHLO" => "250-stand-in\r\n250-8BITMIME\r\n250 AUTH PLAIN".to_owned(),
             "STARTTLS" => {
@@ -158,7 +158,7 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
             }
             _ => "250 ok".to_owned(),
         };
-        stream.write_all(format!("{answer}\r\n").as_bytes()).await?;
+        stream.write_all(format!("{reply}\r\n").as_bytes()).await?;
     }
 }
 

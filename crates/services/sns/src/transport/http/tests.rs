@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::Method;
-use levada_outbound::limits::{ANSWER_BYTES_MAX, CROSSING_TIME_MAX, RETRY_AFTER_MAX};
+use levada_outbound::limits::{CROSSING_TIME_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_MAX};
 use levada_outbound::{Call, Client, GuardSettings, Origin, Verdict, Version};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -163,8 +163,8 @@ async fn request_is_not_resent_if_connection_closes_late() {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut read = [0; 4096];
         assert!(stream.read(&mut read).await.unwrap() > 0);
-        let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
-        stream.write_all(answer).await.unwrap();
+        let response = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
+        stream.write_all(response).await.unwrap();
         assert!(stream.read(&mut read).await.unwrap() > 0);
         tokio::time::sleep(CROSSING_TIME_MAX + Duration::from_millis(100)).await;
         drop(stream);
@@ -218,9 +218,9 @@ async fn endless_response_is_truncated_at_limit() {
         headers: HeaderMap::new(),
         body: Bytes::new(),
     };
-    let answer = client.call(call).await.unwrap();
-    assert_eq!(answer.body.len(), ANSWER_BYTES_MAX);
-    assert_eq!(answer.report().verdict, Verdict::Delivered);
+    let response = client.call(call).await.unwrap();
+    assert_eq!(response.body.len(), RESPONSE_BYTES_MAX);
+    assert_eq!(response.report().verdict, Verdict::Delivered);
     send(&client, server.url("/")).await;
     assert_eq!(server.connections(), 2);
 }
@@ -322,7 +322,7 @@ async fn unreachable_endpoint_is_retried() {
 
 /// A server that sends these bytes to each connection's first request, and then closes the connection.
 async fn closing_server(
-    answer: &'static [u8],
+    response: &'static [u8],
     connections: usize,
 ) -> (String, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -332,7 +332,7 @@ async fn closing_server(
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut read = [0; 4096];
             let _ = stream.read(&mut read).await;
-            stream.write_all(answer).await.unwrap();
+            stream.write_all(response).await.unwrap();
         }
     });
     (url, task)
@@ -351,12 +351,12 @@ async fn closed_pooled_connection_does_not_fail_delivery() {
 
 #[tokio::test]
 async fn invalid_http_response_is_retried() {
-    for answer in [
+    for response in [
         &b"SSH-2.0-OpenSSH_9.9\r\n"[..],
         b"",
         b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nshort",
     ] {
-        let (url, _served) = closing_server(answer, 1).await;
+        let (url, _served) = closing_server(response, 1).await;
         let report = send(&client(&[]), url).await;
         assert_eq!(
             (report.verdict, report.status),

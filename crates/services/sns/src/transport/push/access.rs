@@ -17,7 +17,7 @@ use levada_outbound::Origin;
 use levada_outbound::Report;
 use levada_outbound::Standing;
 use levada_outbound::handover::Handover;
-use levada_outbound::{Answer, Call, Client, Endpoint, Version};
+use levada_outbound::{Call, CallResponse, Client, Endpoint, Version};
 
 /// A token, and when it is to be renewed.
 #[derive(Debug)]
@@ -49,8 +49,8 @@ impl AccessTokens {
         grant: &Grant<'_>,
         request: &Call<'_>,
         client: &Client,
-    ) -> Result<Answer, Report> {
-        let mut answer = None;
+    ) -> Result<CallResponse, Report> {
+        let mut last_response = None;
         for _ in 0..2 {
             let slot = self.slot(key);
             let bearer = slot
@@ -61,15 +61,15 @@ impl AccessTokens {
                 .clone();
             let mut call = request.clone();
             call.headers.insert(header::AUTHORIZATION, bearer);
-            let answered = client.call(call).await.map_err(Report::from)?;
-            if answered.status != http::StatusCode::UNAUTHORIZED {
-                return Ok(answered);
+            let response = client.call(call).await.map_err(Report::from)?;
+            if response.status != http::StatusCode::UNAUTHORIZED {
+                return Ok(response);
             }
             self.0.forget(key, &slot);
-            answer = Some(answered);
+            last_response = Some(response);
         }
         // Both tokens were rejected, so the credential is no longer valid.
-        answer.ok_or_else(|| {
+        last_response.ok_or_else(|| {
             Report::retry(None, "failed to get an access token for the push service")
         })
     }
@@ -110,16 +110,16 @@ impl Grant<'_> {
         };
         // Uses a separate flag, because a failure of this request does not put the message in doubt.
         let called = Handover::default().during(client.call(call)).await;
-        let answer = called.map_err(Report::from)?;
-        if !answer.status.is_success() {
-            let report = answer.report();
+        let last_response = called.map_err(Report::from)?;
+        if !last_response.status.is_success() {
+            let report = last_response.report();
             let detail = format!(
                 "failed to get an access token for the push service: {}",
                 report.detail
             );
             return Err(Report::new(report.verdict, report.status, detail).with_wait(report.wait));
         }
-        token(&answer.body).ok_or_else(|| {
+        token(&last_response.body).ok_or_else(|| {
             Report::retry(
                 None,
                 "the push service returned an invalid access token response",

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
-use levada_outbound::{Answer, Call, Fate, Origin, Report, Standing, Version};
+use levada_outbound::{Call, CallResponse, Fate, Origin, Report, Standing, Version};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::Value;
@@ -68,8 +68,8 @@ pub(super) async fn send(
         form: &form,
     };
     let key = remembered::key(&["ADM", id, secret]);
-    let answer = push.access.call(key, &grant, &call, &push.client).await?;
-    Ok(report(&answer, &message.token))
+    let response = push.access.call(key, &grant, &call, &push.client).await?;
+    Ok(report(&response, &message.token))
 }
 
 #[derive(Default, Deserialize)]
@@ -80,9 +80,9 @@ struct Response {
     registration_id: Option<String>,
 }
 
-fn report(answer: &Answer, token: &str) -> Report {
-    let report = answer.report();
-    let body: Response = serde_json::from_slice(&answer.body).unwrap_or_default();
+fn report(response: &CallResponse, token: &str) -> Report {
+    let report = response.report();
+    let body: Response = serde_json::from_slice(&response.body).unwrap_or_default();
     match body.reason.as_deref() {
         Some("Unregistered" | "InvalidRegistrationId") => return report.with_fate(Fate::Disable),
         // Too many messages for this device, which is temporary.
@@ -92,7 +92,7 @@ fn report(answer: &Answer, token: &str) -> Report {
         _ => {}
     }
     match body.registration_id.as_deref() {
-        Some(new) if answer.status.is_success() && new != token && !new.is_empty() => {
+        Some(new) if response.status.is_success() && new != token && !new.is_empty() => {
             report.with_fate(Fate::Replace(new.to_owned()))
         }
         _ => report,

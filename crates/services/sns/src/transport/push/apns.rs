@@ -4,7 +4,9 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use levada_outbound::{Answer, Call, Client, Endpoint, Fate, Origin, Report, Standing, Version};
+use levada_outbound::{
+    Call, CallResponse, Client, Endpoint, Fate, Origin, Report, Standing, Version,
+};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -79,7 +81,7 @@ impl Apns {
         // (InvalidProviderToken). A key that is restricted to some apps needs a connection per app.
         let party = [&identity_of[..], &[credentials.bundle_id.as_str()]].concat();
         let party = Some(remembered::key(&party));
-        let mut answer = None;
+        let mut last_response = None;
         for _ in 0..2 {
             let identity = self.identities.get(key, Identity::is_good, || {
                 identity(credentials, &self.client)
@@ -101,17 +103,17 @@ impl Apns {
                 }
                 Identity::Certificate(client) => client,
             };
-            let answered = client.call(call).await.map_err(Report::from)?;
-            let is_stale = answered.status == StatusCode::FORBIDDEN
-                && reason(&answered).as_deref() == Some("ExpiredProviderToken");
+            let response = client.call(call).await.map_err(Report::from)?;
+            let is_stale = response.status == StatusCode::FORBIDDEN
+                && reason(&response).as_deref() == Some("ExpiredProviderToken");
             if !is_stale {
-                return Ok(report(&answered));
+                return Ok(report(&response));
             }
             self.identities.forget(key, &identity);
-            answer = Some(answered);
+            last_response = Some(response);
         }
-        answer
-            .map(|answer| report(&answer))
+        last_response
+            .map(|last_response| report(&last_response))
             .ok_or_else(|| Report::retry(None, "failed to create an APNs authentication token"))
     }
 }
@@ -219,21 +221,21 @@ fn is_background(document: &Map<String, Value>) -> bool {
         && shows.iter().all(|name| aps.get(name).is_none())
 }
 
-fn reason(answer: &Answer) -> Option<String> {
+fn reason(response: &CallResponse) -> Option<String> {
     #[derive(Deserialize)]
     struct Response {
         reason: String,
     }
     Some(
-        serde_json::from_slice::<Response>(&answer.body)
+        serde_json::from_slice::<Response>(&response.body)
             .ok()?
             .reason,
     )
 }
 
-fn report(answer: &Answer) -> Report {
-    let report = answer.report();
-    match reason(answer).as_deref() {
+fn report(response: &CallResponse) -> Report {
+    let report = response.report();
+    match reason(response).as_deref() {
         Some("Unregistered" | "BadDeviceToken" | "DeviceTokenNotForTopic" | "ExpiredToken") => {
             report.with_fate(Fate::Disable)
         }

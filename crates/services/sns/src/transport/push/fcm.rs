@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
-use levada_outbound::{Answer, Call, Fate, Origin, Report, Standing, Version};
+use levada_outbound::{Call, CallResponse, Fate, Origin, Report, Standing, Version};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -71,8 +71,8 @@ pub(super) async fn send(
         form: &form,
     };
     let key = remembered::key(&["GCM", credential]);
-    let answer = push.access.call(key, &grant, &call, &push.client).await?;
-    Ok(report(&answer))
+    let response = push.access.call(key, &grant, &call, &push.client).await?;
+    Ok(report(&response))
 }
 
 fn grant_form(
@@ -225,9 +225,9 @@ struct ErrorDetail {
 }
 
 /// Classifies a response by its status and its FCM error code.
-fn report(answer: &Answer) -> Report {
-    let report = answer.report();
-    let body: Response = serde_json::from_slice(&answer.body).unwrap_or_default();
+fn report(response: &CallResponse) -> Report {
+    let report = response.report();
+    let body: Response = serde_json::from_slice(&response.body).unwrap_or_default();
     let code = body
         .error
         .details

@@ -80,7 +80,7 @@ async fn token_server() -> StandIn {
     .await
 }
 
-fn google_answer(seen: &Seen) -> Reply {
+fn fcm_reply(seen: &Seen) -> Reply {
     let coded = |status: u16, code: &str| {
         let body =
             json!({"error": {"code": status, "details": [{"@type": "x"}, {"errorCode": code}]}});
@@ -107,7 +107,7 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
     let pem = key.to_pkcs8_pem(rsa::pkcs8::LineEnding::LF).unwrap();
     let der = PrivatePkcs8KeyDer::from_pem_slice(pem.as_bytes()).unwrap();
     let key = RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).unwrap();
-    let (tokens, fcm) = (token_server().await, StandIn::plain(google_answer).await);
+    let (tokens, fcm) = (token_server().await, StandIn::plain(fcm_reply).await);
     let addresses = PushAddresses {
         fcm: fcm.url(""),
         google_tokens: tokens.url("/token"),
@@ -281,7 +281,7 @@ async fn adm_sends_required_headers_and_updates_device_token() {
     );
 }
 
-fn apple_answer(seen: &Seen) -> Reply {
+fn apns_reply(seen: &Seen) -> Reply {
     let body = seen.json();
     let reject = |status, reason: &str| Reply::text(status, json!({"reason": reason}).to_string());
     match body["aps"]["alert"].as_str() {
@@ -299,7 +299,7 @@ fn apple_answer(seen: &Seen) -> Reply {
 #[tokio::test]
 async fn apns_token_auth_uses_one_connection() {
     let server_identity = Identity::new();
-    let apns = StandIn::tls(Speaks::Http2, &server_identity, None, apple_answer).await;
+    let apns = StandIn::tls(Speaks::Http2, &server_identity, None, apns_reply).await;
     let addresses = PushAddresses {
         apns: apns.tls_url(""),
         apns_sandbox: "http://127.0.0.1:1".to_owned(),
@@ -453,7 +453,7 @@ async fn apns_uses_client_certificate_if_configured() {
         Speaks::Http2,
         &server_identity,
         Some(&app.certificate),
-        apple_answer,
+        apns_reply,
     )
     .await;
     let addresses = PushAddresses {

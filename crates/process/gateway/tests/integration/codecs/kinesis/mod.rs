@@ -3,9 +3,9 @@
 //! `tests/data/kinesis/requests.json` has the SDKs' serializations of the same parameters: `json` from botocore 1.44.8,
 //! and `cbor` (in hex) from the AWS SDK for Java 2.31.78.
 
-mod answers;
 mod garbage;
 mod requests;
+mod responses;
 mod validation;
 
 use bytes::Bytes;

@@ -3,11 +3,11 @@
 //! `tests/data/sns/requests.json` has the forms that botocore 1.44.8 serialized, each with the members that its model
 //! requires. `errors.json` has that model's error codes and statuses.
 
-mod answers;
 mod attributes;
 mod garbage;
 mod messages;
 mod requests;
+mod responses;
 mod validation;
 
 use bytes::Bytes;

@@ -81,9 +81,9 @@ fn metrics() -> Vec<EnhancedMetrics> {
     }]
 }
 
-type Answers = Vec<(&'static str, Response)>;
+type Responses = Vec<(&'static str, Response)>;
 
-fn of_records() -> Answers {
+fn of_records() -> Responses {
     let throttled = KinesisError::new(
         KinesisErrorKind::ProvisionedThroughputExceeded,
         "Rate exceeded for shard shardId-000000000000 in stream orders under account 000000000001.",
@@ -140,7 +140,7 @@ fn of_records() -> Answers {
     ]
 }
 
-fn of_streams() -> Answers {
+fn of_streams() -> Responses {
     vec![
         ("CreateStream", Response::CreateStream(Empty {})),
         (
@@ -231,7 +231,7 @@ fn of_streams() -> Answers {
     ]
 }
 
-fn of_the_rest() -> Answers {
+fn of_the_rest() -> Responses {
     let tags = || {
         vec![Tag {
             key: "team".into(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_replica::Group;
-use levada_router::Question;
+use levada_router::PeerRequest;
 use levada_router::method::malformed;
 use levada_router::proto::backup_request::Kind;
 use levada_router::proto::{BackupReply, BackupRequest};
@@ -17,9 +17,12 @@ use crate::Cluster;
 use crate::operations::OperationError;
 
 /// Handles a request from a backup coordinator that has no replica of the partition.
-pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Bytes, RemoteError> {
-    let request = BackupRequest::decode(question.body).map_err(malformed)?;
-    let (router, partition) = (&cluster.router, question.partition);
+pub(crate) async fn handle_request(
+    cluster: &Cluster,
+    peer_request: PeerRequest,
+) -> Result<Bytes, RemoteError> {
+    let request = BackupRequest::decode(peer_request.body).map_err(malformed)?;
+    let (router, partition) = (&cluster.router, peer_request.partition);
     let group = router.route(partition).and_then(|route| route.group());
     let reply = match (group, request.kind) {
         (Some(group), Some(kind)) => carry_out(cluster, group, kind).await,

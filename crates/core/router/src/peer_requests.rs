@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use crate::method::{self, NO_REPLICA, NOT_LEADER, UNKNOWN, UNREADABLE, malformed};
 use crate::proposer::{EncodedProposal, propose_at_leader};
-use crate::{Question, Router, leader_gossip, proto, scrub};
+use crate::{PeerRequest, Router, leader_gossip, proto, scrub};
 
 impl Router {
     /// Handles a request from another node, or from this node if it leads the partition.
@@ -19,25 +19,25 @@ impl Router {
     /// # Errors
     /// The error to return to the caller.
     #[boxed]
-    pub async fn answer(&self, question: Question) -> Result<Bytes, RemoteError> {
-        match question.method {
+    pub async fn handle_request(&self, peer_request: PeerRequest) -> Result<Bytes, RemoteError> {
+        match peer_request.method {
             // The hot path: every send that arrives at a node other than the leader.
-            method::PROPOSE => propose(self, question).await,
-            method::FETCH_BLOCK => fetch_block(self, question).await,
-            method::BLOCK_COUNTS => crate::full_disk::answer_block_counts(self, question).await,
+            method::PROPOSE => propose(self, peer_request).await,
+            method::FETCH_BLOCK => fetch_block(self, peer_request).await,
+            method::BLOCK_COUNTS => crate::full_disk::handle_block_counts(self, peer_request).await,
             method::SPARE => spare(self).await,
-            method::LED => leader_gossip::answer(self, question.body).await,
-            other => match self.shared.duties.answers.get(&other) {
-                Some(answer) => answer(self.clone(), question).await,
+            method::LED => leader_gossip::handle_leadership_request(self, peer_request.body).await,
+            other => match self.shared.duties.handlers.get(&other) {
+                Some(handler) => handler(self.clone(), peer_request).await,
                 None => Err(malformed(format!("unknown RPC method: {other}"))),
             },
         }
     }
 }
 
-async fn propose(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
-    let request = proto::ProposeRequest::decode(question.body).map_err(malformed)?;
-    let partition = question.partition;
+async fn propose(router: &Router, peer_request: PeerRequest) -> Result<Bytes, RemoteError> {
+    let request = proto::ProposeRequest::decode(peer_request.body).map_err(malformed)?;
+    let partition = peer_request.partition;
     let hosted = router.route(partition).and_then(|route| route.group());
     let group = hosted.ok_or_else(|| {
         RemoteError::new(
@@ -55,8 +55,8 @@ async fn propose(router: &Router, question: Question) -> Result<Bytes, RemoteErr
         count: request.commands as usize,
         expires_at_ms: request.expires_at_ms,
     };
-    let answer = propose_at_leader(&group, router.records(), &encoded).await;
-    match answer {
+    let result = propose_at_leader(&group, router.records(), &encoded).await;
+    match result {
         Ok((outcomes, applied_index)) => Ok(proto::ProposeReply {
             outcomes,
             applied_index,
@@ -83,10 +83,10 @@ async fn spare(router: &Router) -> Result<Bytes, RemoteError> {
 }
 
 /// Sends a block to a peer whose local block is damaged. Blocks have the same live records on every replica.
-async fn fetch_block(router: &Router, question: Question) -> Result<Bytes, RemoteError> {
-    let request = proto::FetchBlockRequest::decode(question.body).map_err(malformed)?;
+async fn fetch_block(router: &Router, peer_request: PeerRequest) -> Result<Bytes, RemoteError> {
+    let request = proto::FetchBlockRequest::decode(peer_request.body).map_err(malformed)?;
     let id = BlockId {
-        partition: question.partition,
+        partition: peer_request.partition,
         log: request.queue,
         first: request.first,
     };

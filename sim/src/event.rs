@@ -47,19 +47,19 @@ pub(crate) enum Event {
         /// The visibility timeout. It starts at some time between the request and the response.
         visibility_ms: u64,
         /// The messages, in response order.
-        copies: Vec<Copy>,
+        deliveries: Vec<Delivery>,
     },
     /// A consumer starts a delete.
     DeleteBegun {
         /// The queue's name.
         queue: &'static str,
         /// The message to delete.
-        copy: Copy,
+        delivery: Delivery,
     },
     /// A delete was acknowledged.
     DeleteAcknowledged {
         /// The deleted message.
-        copy: Copy,
+        delivery: Delivery,
         /// The time until which the claim was certain to hold.
         claimed_until_ms: u64,
         /// When the response arrived.
@@ -68,12 +68,12 @@ pub(crate) enum Event {
     /// A consumer starts to release a message by changing its visibility. The claim may end at any time from now on.
     ReleaseStarted {
         /// The message to release.
-        copy: Copy,
+        delivery: Delivery,
     },
     /// A visibility change was acknowledged. It has taken effect, and cannot affect later claims.
     ReleaseAcknowledged {
         /// The released message.
-        copy: Copy,
+        delivery: Delivery,
     },
     /// An event of the stream workload.
     Stream(StreamEvent),
@@ -89,7 +89,7 @@ pub(crate) enum Event {
         machine: MachineId,
     },
     /// A machine no longer has a replica of a partition.
-    CopyGone {
+    ReplicaRemoved {
         /// The machine.
         machine: MachineId,
         /// The partition.
@@ -104,7 +104,7 @@ pub(crate) enum Event {
         /// The partition.
         partition: PartitionId,
         /// Distinguishes the machine's successive replicas of the partition: one can be moved away and later recreated.
-        copy: u64,
+        replica_number: u64,
         /// The index of the last applied entry.
         applied_index: u64,
         /// The replica's commit index.
@@ -120,7 +120,7 @@ pub(crate) enum Event {
 
 /// One delivery of a message by a receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Copy {
+pub(crate) struct Delivery {
     /// The message number.
     pub(crate) number: u64,
     /// The message group, on a FIFO queue.

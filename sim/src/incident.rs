@@ -31,8 +31,8 @@ enum Step {
     Start(MachineId),
     Damage(MachineId, LogDamage),
     /// Starts a spare machine on the snapshot, with the peer address of the second machine.
-    StartCopy(MachineId, MachineId),
-    RemoveCopy(MachineId),
+    StartClone(MachineId, MachineId),
+    RemoveClone(MachineId),
     Cut(MachineId, MachineId),
     /// Verifies that every member serves every partition, and restores the links.
     Heal,
@@ -100,11 +100,11 @@ impl Incident {
         let kill = random.per_mille(600).then_some(Step::Kill(node));
         Self::of(kill.into_iter().chain([
             Step::Snapshot(node),
-            Step::StartCopy(spare, claims),
+            Step::StartClone(spare, claims),
             Step::Wait(random.within(ELECTION_MS)),
             Step::Start(node),
             Step::Wait(random.within(DOWNTIME_MS)),
-            Step::RemoveCopy(spare),
+            Step::RemoveClone(spare),
         ]))
     }
 
@@ -133,7 +133,7 @@ impl Incident {
     /// Skips the remaining steps. The caller must start the members and restore the links.
     pub(crate) fn abort(self, world: &mut World) -> io::Result<()> {
         match self.steps.back() {
-            Some(Step::RemoveCopy(spare)) => remove_copy(world, *spare),
+            Some(Step::RemoveClone(spare)) => remove_clone(world, *spare),
             _ => Ok(()),
         }
     }
@@ -146,12 +146,12 @@ impl Incident {
             Step::Kill(node) => world.crash(node, Crash::Kill)?,
             Step::Start(node) => world.start(node)?,
             Step::Damage(node, damage) => world.machines[node].damage_log(damage, random)?,
-            Step::StartCopy(spare, claims) => {
+            Step::StartClone(spare, claims) => {
                 world.machines[spare].restore(&self.snapshot)?;
                 world.machines[spare].claims = claims;
                 world.start(spare)?;
             }
-            Step::RemoveCopy(spare) => remove_copy(world, spare)?,
+            Step::RemoveClone(spare) => remove_clone(world, spare)?,
             Step::Cut(from, to) => world.network.set_link(from, to, |link| link.cut = true),
             Step::Heal => {
                 check_service(world)?;
@@ -162,7 +162,7 @@ impl Incident {
     }
 }
 
-fn remove_copy(world: &mut World, spare: MachineId) -> io::Result<()> {
+fn remove_clone(world: &mut World, spare: MachineId) -> io::Result<()> {
     world.crash(spare, Crash::Kill)?;
     world.machines[spare].wipe()?;
     world.machines[spare].claims = spare;

@@ -140,7 +140,7 @@ fn settled_sets(world: &World) -> Result<Sets, String> {
             .partitions
             .iter()
             .skip(1)
-            .filter(|p| p.copy.is_some());
+            .filter(|p| p.replica.is_some());
         counts.insert(stored.clone().count());
         for partition in stored {
             sets.entry(partition.partition)
@@ -151,7 +151,10 @@ fn settled_sets(world: &World) -> Result<Sets, String> {
     for partition in statuses.iter().flat_map(|s| s.partitions.iter().skip(1)) {
         let (id, set) = (partition.partition, &partition.set);
         let stored = sets.entry(id).or_default();
-        let voters = partition.copy.as_ref().map_or(set, |copy| &copy.voters);
+        let voters = partition
+            .replica
+            .as_ref()
+            .map_or(set, |replica| &replica.voters);
         if stored.len() != REPLICAS || !stored.iter().eq(set) || voters != set {
             return Err(format!(
                 "{id} is stored on {stored:?}, assigned to {set:?}, and has voters {voters:?}"

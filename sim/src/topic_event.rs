@@ -74,7 +74,7 @@ pub(crate) enum TopicEvent {
         /// The queue.
         queue: &'static str,
         /// The messages, in response order.
-        copies: Vec<Arrival>,
+        arrivals: Vec<Arrival>,
     },
 }
 

@@ -74,12 +74,12 @@ fn list(broken: &[(&'static str, String)]) -> String {
 
 /// Numbers a machine's successive replicas of a partition, and detects their removal.
 #[derive(Default)]
-struct Copies {
+struct ReplicaTracker {
     last: BTreeMap<(MachineId, PartitionId), (Weak<Group>, u64)>,
     here: BTreeMap<MachineId, BTreeSet<PartitionId>>,
 }
 
-impl Copies {
+impl ReplicaTracker {
     fn number(&mut self, machine: MachineId, group: &Arc<Group>) -> u64 {
         let now = Arc::downgrade(group);
         let (last, number) = self.last.entry((machine, group.id())).or_default();
@@ -117,7 +117,7 @@ pub(crate) struct World {
     pub(crate) destinations: Option<Destinations>,
     /// Present if tiered storage is enabled.
     pub(crate) tiering: Option<References>,
-    copies: Copies,
+    replica_tracker: ReplicaTracker,
     invariants: Vec<Box<dyn Invariant>>,
     /// By machine, then by partition: the entry at which the state was last hashed.
     hashed: Vec<Vec<u64>>,
@@ -179,7 +179,7 @@ impl World {
             clients: Stepped::new(0)?,
             shared: Shared::new(access, trace.clone(), seed),
             tiering: None,
-            copies: Copies::default(),
+            replica_tracker: ReplicaTracker::default(),
             invariants: invariants::all(!has_services),
             destinations: has_services.then(|| Destinations::new(seed, trace.clone())),
             hashed: vec![vec![0; partitions as usize + 1]; machine_count],
@@ -317,9 +317,9 @@ impl World {
                 continue;
             };
             let groups = node.replicas().groups();
-            for partition in self.copies.gone(id, &groups) {
+            for partition in self.replica_tracker.gone(id, &groups) {
                 let machine = id;
-                seen.push(Event::CopyGone { machine, partition });
+                seen.push(Event::ReplicaRemoved { machine, partition });
             }
             for group in groups {
                 let applied_index = group.applied_index();
@@ -337,7 +337,7 @@ impl World {
                     machine: id,
                     boot: machine.boots(),
                     partition: group.id(),
-                    copy: self.copies.number(id, &group),
+                    replica_number: self.replica_tracker.number(id, &group),
                     applied_index,
                     committed_index: group.committed_index(),
                     ahead_ms: group

@@ -35,7 +35,7 @@ pub(crate) fn verify(world: &mut World, scenario: Option<&Arc<Scenario>>) -> Res
         backup.messages.len()
     );
     world.destroy_cluster()?;
-    start_copy(world, &backup)?;
+    start_restored_node(world, &backup)?;
     shared.backups.lock().missing = backup.messages;
     let relay_queue = shared.backups.lock().relay_queue.clone();
     for queue in shared.queues().into_values().chain(relay_queue) {
@@ -43,7 +43,7 @@ pub(crate) fn verify(world: &mut World, scenario: Option<&Arc<Scenario>>) -> Res
     }
     let scenario = scenario
         .zip(backup.ledgers)
-        .and_then(|(scenario, ledgers)| scenario.resume_on_copy(world, ledgers));
+        .and_then(|(scenario, ledgers)| scenario.resume_after_restore(world, ledgers));
     let check = |world: &mut World| {
         world.ready()?;
         if let Some(scenario) = &scenario {
@@ -70,7 +70,7 @@ pub(crate) fn verify(world: &mut World, scenario: Option<&Arc<Scenario>>) -> Res
     })
 }
 
-fn start_copy(world: &mut World, backup: &Backup) -> io::Result<()> {
+fn start_restored_node(world: &mut World, backup: &Backup) -> io::Result<()> {
     let machine = &mut world.machines[MACHINE];
     (machine.tls, machine.tier) = (None, None);
     let source = machine.dir.with_file_name("backup");

@@ -21,8 +21,9 @@ impl Invariant for AcknowledgedSends {
             Event::SendAcknowledged { queue, number, .. } => {
                 self.acknowledged.insert(*number, queue);
             }
-            Event::Received { copies, .. } => {
-                self.received.extend(copies.iter().map(|copy| copy.number));
+            Event::Received { deliveries, .. } => {
+                self.received
+                    .extend(deliveries.iter().map(|delivery| delivery.number));
             }
             _ => {}
         }

@@ -19,13 +19,16 @@ impl Invariant for Claims {
     }
 
     fn see(&mut self, event: &Event) -> Verdict {
-        let Event::Received { copies, at_ms, .. } = event else {
+        let Event::Received {
+            deliveries, at_ms, ..
+        } = event
+        else {
             return Ok(());
         };
-        for copy in copies {
-            if let Some(before) = self.given.insert(copy.receipt, *at_ms) {
+        for delivery in deliveries {
+            if let Some(before) = self.given.insert(delivery.receipt, *at_ms) {
                 return Err(format!(
-                    "{copy:?} was given out at {before} ms and again at {at_ms} ms"
+                    "{delivery:?} was given out at {before} ms and again at {at_ms} ms"
                 ));
             }
         }

@@ -24,14 +24,14 @@ impl Invariant for Commits {
             machine,
             boot,
             partition,
-            copy,
+            replica_number,
             committed_index,
             ..
         } = event
         else {
             return Ok(());
         };
-        let life = (*boot, *copy);
+        let life = (*boot, *replica_number);
         let now = (life, *committed_index);
         match self.seen.insert((*machine, *partition), now) {
             Some((before, index)) if before == life && index > *committed_index => Err(format!(

@@ -36,10 +36,10 @@ impl Invariant for Deduplication {
                 position,
                 ..
             } => self.is_at(*number, *position),
-            Event::Received { copies, .. } => copies
+            Event::Received { deliveries, .. } => deliveries
                 .iter()
-                .filter(|copy| copy.group.is_some())
-                .try_for_each(|copy| self.is_at(copy.number, copy.sequence)),
+                .filter(|delivery| delivery.group.is_some())
+                .try_for_each(|delivery| self.is_at(delivery.number, delivery.sequence)),
             _ => Ok(()),
         }
     }

@@ -26,20 +26,24 @@ impl Invariant for Deletes {
 
     fn see(&mut self, event: &Event) -> Verdict {
         match event {
-            Event::DeleteAcknowledged { copy, at_ms, .. } => {
+            Event::DeleteAcknowledged {
+                delivery, at_ms, ..
+            } => {
                 self.deleted
-                    .entry(location(&copy.receipt))
+                    .entry(location(&delivery.receipt))
                     .or_insert(*at_ms);
                 Ok(())
             }
             Event::Received {
-                copies, begun_ms, ..
+                deliveries,
+                begun_ms,
+                ..
             } => {
-                for copy in copies {
-                    let deleted = self.deleted.get(&location(&copy.receipt));
+                for delivery in deliveries {
+                    let deleted = self.deleted.get(&location(&delivery.receipt));
                     if let Some(at) = deleted.filter(|at| *at < begun_ms) {
                         return Err(format!(
-                            "{copy:?} was deleted at {at} ms, and a receive of {begun_ms} ms gave it"
+                            "{delivery:?} was deleted at {at} ms, and a receive of {begun_ms} ms gave it"
                         ));
                     }
                 }

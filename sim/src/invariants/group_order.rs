@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Invariant, Verdict};
-use crate::event::{Copy, Event};
+use crate::event::{Delivery, Event};
 
 /// The acknowledged messages of a group for which no delete has started. Maps a position to the message number and the
 /// time of the acknowledgement.
@@ -45,11 +45,13 @@ impl GroupOrder {
         Ok(())
     }
 
-    fn received(&self, queue: &'static str, begun_ms: u64, copies: &[Copy]) -> Verdict {
+    fn received(&self, queue: &'static str, begun_ms: u64, deliveries: &[Delivery]) -> Verdict {
         let mut came = BTreeSet::new();
-        for copy in copies {
-            let Some(group) = copy.group else { continue };
-            let position = copy.sequence;
+        for delivery in deliveries {
+            let Some(group) = delivery.group else {
+                continue;
+            };
+            let position = delivery.sequence;
             let earlier = self.waiting.get(&(queue, group)).and_then(|waiting| {
                 waiting
                     .range(..position)
@@ -57,10 +59,10 @@ impl GroupOrder {
             });
             if let Some(earlier) = earlier {
                 return Err(format!(
-                    "{copy:?} of {queue} came before (position, (number, acknowledged at)) {earlier:?}"
+                    "{delivery:?} of {queue} came before (position, (number, acknowledged at)) {earlier:?}"
                 ));
             }
-            came.insert(copy.number);
+            came.insert(delivery.number);
         }
         Ok(())
     }
@@ -81,11 +83,11 @@ impl Invariant for GroupOrder {
                 at_ms,
                 ..
             } => self.acknowledged((queue, *group), *number, *position, *at_ms),
-            Event::DeleteBegun { queue, copy } => {
-                if let Some(group) = copy.group {
-                    self.deleting.insert(copy.number);
+            Event::DeleteBegun { queue, delivery } => {
+                if let Some(group) = delivery.group {
+                    self.deleting.insert(delivery.number);
                     if let Some(waiting) = self.waiting.get_mut(&(*queue, group)) {
-                        waiting.remove(&copy.sequence);
+                        waiting.remove(&delivery.sequence);
                     }
                 }
                 Ok(())
@@ -93,9 +95,9 @@ impl Invariant for GroupOrder {
             Event::Received {
                 queue,
                 begun_ms,
-                copies,
+                deliveries,
                 ..
-            } => self.received(queue, *begun_ms, copies),
+            } => self.received(queue, *begun_ms, deliveries),
             _ => Ok(()),
         }
     }

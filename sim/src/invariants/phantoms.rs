@@ -28,12 +28,14 @@ impl Invariant for Phantoms {
             Event::SendBegun { queue, number } => {
                 self.sent.insert(*number, queue);
             }
-            Event::Received { queue, copies, .. } => {
-                for copy in copies {
-                    match self.sent.get(&copy.number) {
+            Event::Received {
+                queue, deliveries, ..
+            } => {
+                for delivery in deliveries {
+                    match self.sent.get(&delivery.number) {
                         Some(sent_to) if may_hold(queue, sent_to) => {}
                         sent_to => {
-                            return Err(format!("{queue} gave {copy:?}, sent to {sent_to:?}"));
+                            return Err(format!("{queue} gave {delivery:?}, sent to {sent_to:?}"));
                         }
                     }
                 }

@@ -25,14 +25,14 @@ impl Invariant for Progress {
         if let Event::Left { machine } = event {
             self.seen.retain(|(seen, _), _| seen != machine);
         }
-        if let Event::CopyGone { machine, partition } = event {
+        if let Event::ReplicaRemoved { machine, partition } = event {
             self.seen.remove(&(*machine, *partition));
         }
         let Event::Replica {
             machine,
             boot,
             partition,
-            copy,
+            replica_number,
             applied_index,
             ..
         } = event
@@ -41,7 +41,7 @@ impl Invariant for Progress {
         };
         let highest = self.highest.entry(*partition).or_default();
         *highest = (*applied_index).max(*highest);
-        let life = (*boot, *copy);
+        let life = (*boot, *replica_number);
         let before = self
             .seen
             .insert((*machine, *partition), (life, *applied_index));

@@ -37,9 +37,9 @@ impl Invariant for RejectedSends {
         match event {
             Event::SendBegun { number, .. } => self.update(*number, |m| m.possible_sends += 1),
             Event::SendRejected { number } => self.update(*number, |m| m.possible_sends -= 1),
-            Event::Received { copies, .. } => copies
+            Event::Received { deliveries, .. } => deliveries
                 .iter()
-                .try_for_each(|copy| self.update(copy.number, |m| m.is_received = true)),
+                .try_for_each(|delivery| self.update(delivery.number, |m| m.is_received = true)),
             _ => Ok(()),
         }
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use levada_types::Receipt;
 
 use super::{Invariant, Verdict};
-use crate::event::{Copy, Event};
+use crate::event::{Delivery, Event};
 
 #[derive(Default)]
 pub(super) struct Transfers {
@@ -22,7 +22,7 @@ pub(super) struct Transfers {
 }
 
 struct Claim {
-    copy: Copy,
+    delivery: Delivery,
     received_ms: u64,
     until_ms: u64,
     /// The holder has started to delete the message.
@@ -42,37 +42,37 @@ impl Invariant for Transfers {
                 begun_ms,
                 at_ms,
                 visibility_ms,
-                copies,
+                deliveries,
                 ..
             } => {
-                for copy in copies {
-                    self.received(*copy, *begun_ms, *at_ms, *visibility_ms)?;
+                for delivery in deliveries {
+                    self.received(*delivery, *begun_ms, *at_ms, *visibility_ms)?;
                 }
             }
-            Event::ReleaseStarted { copy } => {
-                let of_message = self.pending_releases.entry(copy.number).or_default();
-                of_message.insert(copy.receipt);
-                if let Some(claim) = self.claims.get_mut(&copy.number) {
+            Event::ReleaseStarted { delivery } => {
+                let of_message = self.pending_releases.entry(delivery.number).or_default();
+                of_message.insert(delivery.receipt);
+                if let Some(claim) = self.claims.get_mut(&delivery.number) {
                     claim.put_back = true;
                 }
             }
-            Event::ReleaseAcknowledged { copy } => {
-                if let Some(of_message) = self.pending_releases.get_mut(&copy.number) {
-                    of_message.remove(&copy.receipt);
+            Event::ReleaseAcknowledged { delivery } => {
+                if let Some(of_message) = self.pending_releases.get_mut(&delivery.number) {
+                    of_message.remove(&delivery.receipt);
                 }
             }
-            Event::DeleteBegun { copy, .. } => {
-                if let Some(claim) = self.claims.get_mut(&copy.number) {
+            Event::DeleteBegun { delivery, .. } => {
+                if let Some(claim) = self.claims.get_mut(&delivery.number) {
                     claim.deleted = true;
                 }
             }
             Event::DeleteAcknowledged {
-                copy,
+                delivery,
                 claimed_until_ms,
                 at_ms,
                 ..
-            } if at_ms < claimed_until_ms && self.held_until_deleted(copy) => {
-                self.gone.entry(copy.number).or_insert(*at_ms);
+            } if at_ms < claimed_until_ms && self.held_until_deleted(delivery) => {
+                self.gone.entry(delivery.number).or_insert(*at_ms);
             }
             _ => {}
         }
@@ -82,37 +82,47 @@ impl Invariant for Transfers {
 
 impl Transfers {
     /// Whether the delete used the latest claim, and no consumer can have released the message.
-    fn held_until_deleted(&self, copy: &Copy) -> bool {
-        let claim = self.claims.get(&copy.number);
-        claim.is_some_and(|claim| claim.copy == *copy && !claim.put_back)
+    fn held_until_deleted(&self, delivery: &Delivery) -> bool {
+        let claim = self.claims.get(&delivery.number);
+        claim.is_some_and(|claim| claim.delivery == *delivery && !claim.put_back)
     }
 
-    fn received(&mut self, copy: Copy, begun_ms: u64, at_ms: u64, visibility_ms: u64) -> Verdict {
-        if let Some(gone) = self.gone.get(&copy.number).filter(|gone| **gone < begun_ms) {
+    fn received(
+        &mut self,
+        delivery: Delivery,
+        begun_ms: u64,
+        at_ms: u64,
+        visibility_ms: u64,
+    ) -> Verdict {
+        if let Some(gone) = self
+            .gone
+            .get(&delivery.number)
+            .filter(|gone| **gone < begun_ms)
+        {
             return Err(format!(
-                "message {} was deleted for good at {gone} ms, and a receive of {begun_ms} ms gave {copy:?}",
-                copy.number
+                "message {} was deleted for good at {gone} ms, and a receive of {begun_ms} ms gave {delivery:?}",
+                delivery.number
             ));
         }
         let put_back = self
             .pending_releases
-            .get(&copy.number)
+            .get(&delivery.number)
             .is_some_and(|of_message| !of_message.is_empty());
         let claim = Claim {
-            copy,
+            delivery,
             received_ms: at_ms,
             until_ms: begun_ms + visibility_ms,
             deleted: false,
             put_back,
         };
-        let Some(before) = self.claims.insert(copy.number, claim) else {
+        let Some(before) = self.claims.insert(delivery.number, claim) else {
             return Ok(());
         };
         let is_over = before.deleted || before.put_back;
         if !is_over && before.received_ms < begun_ms && at_ms < before.until_ms {
             return Err(format!(
-                "{:?} is claimed from {} until {} ms, and at {at_ms} ms {copy:?} was given out",
-                before.copy, before.received_ms, before.until_ms
+                "{:?} is claimed from {} until {} ms, and at {at_ms} ms {delivery:?} was given out",
+                before.delivery, before.received_ms, before.until_ms
             ));
         }
         Ok(())

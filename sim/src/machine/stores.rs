@@ -51,7 +51,7 @@ pub(super) fn open_stores(
         cache_bytes: BLOCK_CACHE_BYTES,
         segment_bytes: SEGMENT_BYTES,
         // The delay is measured in real time, which a seed cannot reproduce, so only the extremes are used.
-        copy_delay: if log_file_bytes == BULK_LOG_FILE_BYTES {
+        compaction_delay: if log_file_bytes == BULK_LOG_FILE_BYTES {
             std::time::Duration::MAX
         } else {
             std::time::Duration::ZERO

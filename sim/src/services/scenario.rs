@@ -62,7 +62,11 @@ impl Scenario {
     }
 
     /// Repeats the end of the run on a restored cluster. `None` after an outage, which the backup's records did not outlive.
-    pub(crate) fn resume_on_copy(&self, world: &World, ledgers: Ledgers) -> Option<Arc<Self>> {
+    pub(crate) fn resume_after_restore(
+        &self,
+        world: &World,
+        ledgers: Ledgers,
+    ) -> Option<Arc<Self>> {
         let flows = self.flows.get().filter(|_| !self.has_outage)?.clone();
         self.destinations.roll_back(ledgers);
         let copy = Arc::new(Self {

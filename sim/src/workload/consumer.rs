@@ -7,7 +7,7 @@ use levada_broker::{Queue, ReceiveOptions, ReceivedMessage};
 use levada_engine::proto::DeleteResult;
 
 use super::{Plan, Shared, spread_fifo};
-use crate::event::{Copy, Event};
+use crate::event::{Delivery, Event};
 use crate::random::Random;
 use crate::trace;
 
@@ -28,8 +28,8 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut 
             tokio::time::sleep(LOOK).await;
             continue;
         }
-        let copies = receive(&shared, plan, &queue, &mut random).await;
-        if copies.is_empty() {
+        let deliveries = receive(&shared, plan, &queue, &mut random).await;
+        if deliveries.is_empty() {
             let pause = random.within(1..=THINKING_MS_MAX);
             tokio::time::sleep(Duration::from_millis(pause)).await;
             continue;
@@ -37,14 +37,14 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut 
         let thinking = random.within(0..=THINKING_MS_MAX);
         tokio::time::sleep(Duration::from_millis(thinking)).await;
         let draining = shared.drains();
-        let (copies, until) = (copies.copies, copies.until_ms);
+        let (deliveries, until) = (deliveries.deliveries, deliveries.until_ms);
         if !draining && random.per_mille(FORGOTTEN_PER_MILLE) {
             continue;
         }
         if !draining && random.per_mille(PUT_BACK_PER_MILLE) {
-            put_back(&shared, &queue, &mut random, &copies).await;
+            put_back(&shared, &queue, &mut random, &deliveries).await;
         } else {
-            delete(&shared, plan, &queue, &mut random, copies, until).await;
+            delete(&shared, plan, &queue, &mut random, deliveries, until).await;
         }
     }
 }
@@ -52,14 +52,14 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut 
 /// The result of one receive.
 #[derive(Default)]
 struct Claims {
-    copies: Vec<Copy>,
+    deliveries: Vec<Delivery>,
     /// The messages are certain to stay hidden until this time.
     until_ms: u64,
 }
 
 impl Claims {
     fn is_empty(&self) -> bool {
-        self.copies.is_empty()
+        self.deliveries.is_empty()
     }
 }
 
@@ -82,29 +82,29 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
     let Some(Ok(received)) = response else {
         return Claims::default();
     };
-    let copies: Vec<Copy> = received
+    let deliveries: Vec<Delivery> = received
         .messages
         .iter()
-        .filter_map(|m| copy(queue, m))
+        .filter_map(|m| to_delivery(queue, m))
         .collect();
-    if !copies.is_empty() {
+    if !deliveries.is_empty() {
         shared.note(Event::Received {
             queue: plan.name,
             begun_ms,
             at_ms: trace::now_ms(),
             visibility_ms: VISIBILITY_MS,
-            copies: copies.clone(),
+            deliveries: deliveries.clone(),
         });
     }
     Claims {
-        copies,
+        deliveries,
         until_ms: begun_ms + VISIBILITY_MS,
     }
 }
 
-fn copy(queue: &Queue, message: &ReceivedMessage) -> Option<Copy> {
+fn to_delivery(queue: &Queue, message: &ReceivedMessage) -> Option<Delivery> {
     let (number, _) = message.record.payload.split_first_chunk::<8>()?;
-    Some(Copy {
+    Some(Delivery {
         number: u64::from_be_bytes(*number),
         group: spread_fifo::group_number(&message.record.group),
         sequence: queue.sequence(message.receipt.partition, message.receipt.position),
@@ -117,16 +117,16 @@ async fn delete(
     plan: Plan,
     queue: &Arc<Queue>,
     random: &mut Random,
-    copies: Vec<Copy>,
+    deliveries: Vec<Delivery>,
     claimed_until_ms: u64,
 ) {
-    for copy in &copies {
+    for delivery in &deliveries {
         shared.note(Event::DeleteBegun {
             queue: plan.name,
-            copy: *copy,
+            delivery: *delivery,
         });
     }
-    let receipts: Vec<_> = copies.iter().map(|copy| copy.receipt).collect();
+    let receipts: Vec<_> = deliveries.iter().map(|delivery| delivery.receipt).collect();
     let machine = random.index(shared.access.machines());
     let queue = queue.clone();
     let response = shared
@@ -138,10 +138,10 @@ async fn delete(
     let Some(Ok(results)) = response else {
         return;
     };
-    for (copy, result) in copies.into_iter().zip(results) {
+    for (delivery, result) in deliveries.into_iter().zip(results) {
         if result == DeleteResult::Deleted {
             shared.note(Event::DeleteAcknowledged {
-                copy,
+                delivery,
                 claimed_until_ms,
                 at_ms: trace::now_ms(),
             });
@@ -149,11 +149,21 @@ async fn delete(
     }
 }
 
-async fn put_back(shared: &Shared, queue: &Arc<Queue>, random: &mut Random, copies: &[Copy]) {
-    for copy in copies {
-        shared.note(Event::ReleaseStarted { copy: *copy });
+async fn put_back(
+    shared: &Shared,
+    queue: &Arc<Queue>,
+    random: &mut Random,
+    deliveries: &[Delivery],
+) {
+    for delivery in deliveries {
+        shared.note(Event::ReleaseStarted {
+            delivery: *delivery,
+        });
     }
-    let changes: Vec<_> = copies.iter().map(|copy| (copy.receipt, 0)).collect();
+    let changes: Vec<_> = deliveries
+        .iter()
+        .map(|delivery| (delivery.receipt, 0))
+        .collect();
     let machine = random.index(shared.access.machines());
     let queue = queue.clone();
     let response = shared
@@ -164,8 +174,10 @@ async fn put_back(shared: &Shared, queue: &Arc<Queue>, random: &mut Random, copi
         .await;
     // Without a response, the change may still be applied at any later time.
     if let Some(Ok(_)) = response {
-        for copy in copies {
-            shared.note(Event::ReleaseAcknowledged { copy: *copy });
+        for delivery in deliveries {
+            shared.note(Event::ReleaseAcknowledged {
+                delivery: *delivery,
+            });
         }
     }
 }

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backup::{self, Cuts, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
-use crate::{leader_transfer, local_copies, membership, rejoin, removal, report};
+use crate::{leader_transfer, local_replicas, membership, rejoin, removal, report};
 
 /// Reads for how many milliseconds each account's routes have waited for memory.
 pub type ReadMemoryWaits = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>;
@@ -87,7 +87,7 @@ impl State {
             report::handle_request(&Cluster { router, state }, request.body)
         });
         duties.register_handler(method::RELEASE, self, |router, _, request| async move {
-            local_copies::handle_release(&router, request).await
+            local_replicas::handle_release(&router, request).await
         });
         duties.register_handler(method::HAND_OVER, self, |router, _, request| async move {
             leader_transfer::handle_transfer_leader(&router, request).await

@@ -65,7 +65,7 @@ async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membe
         let members = membership.members();
         for group in router.hosted() {
             // A replica that was removed and later reassigned to this node belongs to an existing group.
-            if router.replicas().was_given_away(group.id()) || is_added(router, group.id()) {
+            if router.replicas().was_removed(group.id()) || is_added(router, group.id()) {
                 continue;
             }
             if let Err(error) = group.initialize(&members).await {

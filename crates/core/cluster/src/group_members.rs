@@ -95,7 +95,10 @@ fn next_step(router: &Router, status: &GroupStatus) -> Option<(BTreeMap<NodeId, 
     let members = catalog_members(router)?;
     let step = match router.should_vote(status.partition, &members) {
         Vote::All => step_to_all(router, status, &members),
-        Vote::Only { nodes, copies } => step_to_set(router, status, &members, &nodes, copies),
+        Vote::Only {
+            nodes,
+            replica_count,
+        } => step_to_set(router, status, &members, &nodes, replica_count),
         // The voters are not chosen yet. Only the catalog gets new replicas, because every member needs one.
         Vote::Unsaid => Step {
             learns: learner(status, &members, status.partition),
@@ -144,8 +147,8 @@ impl fmt::Debug for Step {
 /// The next step towards making every member a voter.
 fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId, String>) -> Step {
     let is_leaving = |node: &NodeId| {
-        let copy = router.catalog();
-        copy.read(|c| c.member(*node).is_some_and(|m| m.leaving))
+        let local_catalog = router.catalog();
+        local_catalog.read(|c| c.member(*node).is_some_and(|m| m.leaving))
     };
     // A leaving member remains a voter of the catalog until last, so that it learns from the catalog that it is
     // leaving.
@@ -190,7 +193,7 @@ fn step_to_set(
     status: &GroupStatus,
     members: &BTreeMap<NodeId, String>,
     nodes: &BTreeSet<NodeId>,
-    copies: usize,
+    replica_count: usize,
 ) -> Step {
     if nodes.is_empty() {
         return Step::default();
@@ -199,7 +202,7 @@ fn step_to_set(
     // An unreachable voter is removed first. This node is removed last, as it can't lead the change after that.
     let goes = goes.min_by_key(|node| (router.is_healthy(Some(*node)), *node == router.node()));
     let comes = nodes.difference(&status.voters).next().copied();
-    let goes = goes.filter(|_| comes.is_some() || status.voters.len() > copies);
+    let goes = goes.filter(|_| comes.is_some() || status.voters.len() > replica_count);
     let is_catalog = status.partition == PartitionId::CATALOG;
     let may_learn =
         |node: &NodeId| nodes.contains(node) || (is_catalog && members.contains_key(node));
@@ -221,8 +224,9 @@ fn learner(
     members: &BTreeMap<NodeId, String>,
     partition: PartitionId,
 ) -> Option<NodeId> {
-    let has_copy = |node: &NodeId| status.voters.contains(node) || status.learners.contains(node);
-    let without = members.keys().find(|node| !has_copy(node)).copied();
+    let has_replica =
+        |node: &NodeId| status.voters.contains(node) || status.learners.contains(node);
+    let without = members.keys().find(|node| !has_replica(node)).copied();
     without.filter(|_| partition == PartitionId::CATALOG)
 }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use levada_placement::{COPIES, FailureDetector, Liveness, Observation, Observations};
+use levada_placement::{FailureDetector, Liveness, Observation, Observations, REPLICATION_FACTOR};
 use levada_router::{Router, proto};
 use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
@@ -207,7 +207,7 @@ impl Health {
 }
 
 fn replication_factor(router: &Router) -> usize {
-    COPIES.min(router.members().count())
+    REPLICATION_FACTOR.min(router.members().count())
 }
 
 /// The partitions with too few live voters, among those of which this node has a current replica.

@@ -307,7 +307,7 @@ fn judge_files(dir: &Path, cipher: Option<Arc<Cipher>>) -> Vec<Finding> {
 /// The partitions that have a replica in the log, excluding the tombstones of removed replicas.
 fn held_by(log: &LogStore) -> Vec<PartitionId> {
     let mut partitions = log.partitions();
-    partitions.retain(|partition| !levada_replica::is_mark(*partition));
+    partitions.retain(|partition| !levada_replica::is_tombstone(*partition));
     partitions
 }
 

@@ -15,7 +15,7 @@ use levada_engine::proto::{
     CatalogError, ChangeMembers, Done, MembersChange, MembersChangeKind, SetDraining, SetLeader,
     catalog, change_members,
 };
-use levada_placement::{CATALOG_VOTERS_MAX, COPIES};
+use levada_placement::{CATALOG_VOTERS_MAX, REPLICATION_FACTOR};
 use levada_router::RouteError;
 use levada_types::{NodeId, PartitionId, boxed};
 use thiserror::Error;
@@ -301,8 +301,8 @@ impl Operator {
                 "failed to read the cluster metadata ({e}); nothing was changed. Run `levada doctor` to find the cause"
             ))
         })?;
-        let copy = self.cluster.router.catalog();
-        Ok(copy.read(|catalog| catalog.members_version()))
+        let local_catalog = self.cluster.router.catalog();
+        Ok(local_catalog.read(|catalog| catalog.members_version()))
     }
 
     /// Returns a cluster report once all partitions are settled, or after [`SETTLE_TIMEOUT`] at the latest.
@@ -318,8 +318,8 @@ impl Operator {
     }
 
     fn current_change(&self) -> Option<MembersChange> {
-        let copy = self.cluster.router.catalog();
-        copy.read(|catalog| catalog.members_change().cloned())
+        let local_catalog = self.cluster.router.catalog();
+        local_catalog.read(|catalog| catalog.members_change().cloned())
     }
 
     fn is_joining(&self, node: NodeId) -> bool {
@@ -430,7 +430,8 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
     let up = report.up();
     // With more than [`REPLICATION_FACTOR`] members, a removed replica is replaced on another member.
     let is_replaced = |voters: &BTreeSet<NodeId>| {
-        report.members.len() > COPIES && up.iter().any(|n| *n != node && !voters.contains(n))
+        report.members.len() > REPLICATION_FACTOR
+            && up.iter().any(|n| *n != node && !voters.contains(n))
     };
     let voters_of_all = report.partitions.values().map(|p| &p.voters);
     let all_of_few = Some(&members).filter(|m| m.len() <= CATALOG_VOTERS_MAX);

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_engine::proto::{CatalogError, ChangeMembers, PartitionRow, catalog, change_members};
 use levada_placement::{
-    COPIES, Candidate, Exchange, Plan, RowVersions, Sets, Watch, Work, plan, plan_leaders, set_of,
+    Candidate, Exchange, Plan, REPLICATION_FACTOR, RowVersions, Sets, Watch, Work, plan,
+    plan_leaders, set_of,
 };
 use levada_router::Router;
 use levada_types::{NodeId, PartitionId};
@@ -94,7 +95,7 @@ pub(crate) fn place_new_partitions(router: &Router, count: u32) -> change_member
     let known = u32::try_from(router.partition_count()).unwrap_or(u32::MAX);
     let new = || (known..count).map(PartitionId);
     now.extend(new().map(|partition| (partition, BTreeSet::new())));
-    let planned = plan(&candidates, &now, COPIES);
+    let planned = plan(&candidates, &now, REPLICATION_FACTOR);
     let may_lead = candidates.keys().copied().collect();
     let leaders = plan_leaders(&planned, &leaders, &may_lead);
     let row = |partition: PartitionId| PartitionRow {

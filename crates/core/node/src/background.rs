@@ -8,8 +8,8 @@ use levada_broker::{
     TIERING_TASK, keep_streams, keep_topics, run_tiering, scrub_disk, scrub_tiered,
 };
 use levada_cluster::{
-    Cluster, Membership, Own, balance_leaders, begin_copy, compare_clocks, keep_copies,
-    keep_formats, see_changes_through, settle, store_timelines, watch_disk, watch_members,
+    Cluster, Membership, Own, balance_leaders, compare_clocks, keep_formats, reconcile_replicas,
+    see_changes_through, settle, start_replica_tasks, store_timelines, watch_disk, watch_members,
     watch_standing,
 };
 use levada_replica::{Blocking, Group};
@@ -66,11 +66,11 @@ pub(crate) fn start(
     for route in router.routes() {
         watch_health(&router, route.clone());
         if let Some(group) = route.group() {
-            begin_copy(&router, &route, &group);
+            start_replica_tasks(&router, &route, &group);
         }
     }
     router.supervise("clocks", &cluster, compare_clocks);
-    router.supervise("replicas", &cluster, keep_copies);
+    router.supervise("replicas", &cluster, reconcile_replicas);
     router.supervise("load", &router, measure_loads);
     let member = (cluster.clone(), bootstrap.clone(), membership.clone());
     router.supervise("members", &member, |(cluster, bootstrap, _)| {
@@ -160,10 +160,10 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
     for route in router.routes() {
         while let Some(group) = route.group() {
             let status = group.status();
-            let has_copy =
+            let has_replica =
                 status.voters.contains(&router.node()) || status.learners.contains(&router.node());
             let is_healthy = route.is_healthy();
-            if has_copy && is_healthy && router.catch_up(&group).await.is_ok() {
+            if has_replica && is_healthy && router.catch_up(&group).await.is_ok() {
                 break;
             }
             tokio::time::sleep(pause).await;

@@ -24,4 +24,4 @@ pub use levada_router::AskSpace;
 pub use node::Node;
 pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};
 pub use start_phase::StartPhase;
-pub use status::{ChangeStatus, ClusterStatus, CopyStatus, MemberStatus, PartitionStatus};
+pub use status::{ChangeStatus, ClusterStatus, MemberStatus, PartitionStatus, ReplicaStatus};

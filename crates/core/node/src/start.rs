@@ -10,7 +10,7 @@ use levada_broker::Broker;
 use levada_cluster::{
     Bootstrap, Cluster, Membership, StartError, farewell, start_timeline, wait_for_verdicts,
 };
-use levada_placement::COPIES;
+use levada_placement::REPLICATION_FACTOR;
 use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
 use levada_router::tier::Tier;
 use levada_router::{Members, Records, Router, RouterComponents};
@@ -296,7 +296,7 @@ async fn open_node(
         tier: Tier::new(environment.tier.clone(), early.is_encrypted, blocking),
     });
     // Checked before the replica is opened: without a stored catalog replica, the cluster is new to this node.
-    let is_new = !replicas.has_copy(PartitionId::CATALOG);
+    let is_new = !replicas.has_replica(PartitionId::CATALOG);
     let catalog = match open_catalog(&replicas).await {
         Ok(catalog) => catalog,
         Err(error) => {
@@ -322,7 +322,7 @@ async fn open_node(
         stop: early.stop.clone(),
         duties,
     });
-    if let Err(error) = open_copies(&router, membership, is_new).await {
+    if let Err(error) = open_replicas(&router, membership, is_new).await {
         router.replicas().shutdown().await;
         return Err(error);
     }
@@ -345,14 +345,14 @@ async fn open_catalog(replicas: &Replicas) -> Result<Arc<Group>, StartError> {
 
 /// Opens the replicas that are on disk, and those that the catalog's last checkpoint assigns to this node. In a new or
 /// small cluster, this node has a replica of every partition.
-async fn open_copies(
+async fn open_replicas(
     router: &Router,
     membership: &Membership,
     is_new: bool,
 ) -> Result<(), StartError> {
     let is_known = router.is_created();
     let is_initial_member = membership.founder || is_new;
-    let is_given = membership.joined && membership.members.len() > COPIES;
+    let is_given = membership.joined && membership.members.len() > REPLICATION_FACTOR;
     let all = !is_known && is_initial_member && !is_given;
     let placed: BTreeSet<PartitionId> = router.catalog().read(|catalog| {
         let rows = catalog.placements();
@@ -361,7 +361,7 @@ async fn open_copies(
     let numbers = (0..membership.partitions).map(PartitionId).chain(placed);
     for partition in numbers.collect::<BTreeSet<_>>() {
         let wanted = all
-            || router.replicas().has_copy(partition)
+            || router.replicas().has_replica(partition)
             || router.is_assigned(partition) == Some(true);
         if wanted && partition != PartitionId::CATALOG {
             let opened = router.replicas().open(partition).await;

@@ -58,7 +58,7 @@ pub struct MemberStatus {
     /// Its zone (failure domain); empty if it has not reported one.
     pub zone: String,
     /// The number of replicas that are assigned to it.
-    pub copies: u32,
+    pub replica_count: u32,
     /// Whether it is drained, and should lead no partition.
     pub draining: bool,
     /// Whether it is being removed.
@@ -83,14 +83,14 @@ pub struct PartitionStatus {
     /// Whether the partition has a placement row. Otherwise every member has a replica.
     pub placed: bool,
     /// The local replica, if there is one.
-    pub copy: Option<CopyStatus>,
+    pub replica: Option<ReplicaStatus>,
     /// At the leader: by how many entries each member lags.
     pub lag: BTreeMap<NodeId, u64>,
 }
 
 /// The status of a local replica.
 #[derive(Clone, Debug)]
-pub struct CopyStatus {
+pub struct ReplicaStatus {
     /// The current Raft term.
     pub term: u64,
     /// The index of the last entry in its log.
@@ -107,7 +107,7 @@ impl Node {
     /// The status of the cluster as this node sees it.
     pub fn status(&self) -> ClusterStatus {
         let mut leads: BTreeMap<NodeId, u32> = BTreeMap::new();
-        let mut copies: BTreeMap<NodeId, u32> = BTreeMap::new();
+        let mut replica_counts: BTreeMap<NodeId, u32> = BTreeMap::new();
         let routes = self.router.routes();
         let partitions: Vec<PartitionStatus> = routes
             .iter()
@@ -119,12 +119,12 @@ impl Node {
             }
             let is_catalog = partition.partition == PartitionId::CATALOG;
             for node in partition.set.iter().filter(|_| !is_catalog) {
-                *copies.entry(*node).or_default() += 1;
+                *replica_counts.entry(*node).or_default() += 1;
             }
         }
         let is = |node, asked: fn(&MemberRow) -> bool| {
-            let copy = self.router.catalog();
-            copy.read(|catalog| catalog.member(node).is_some_and(asked))
+            let local_catalog = self.router.catalog();
+            local_catalog.read(|catalog| catalog.member(node).is_some_and(asked))
         };
         let members = self
             .router
@@ -143,7 +143,7 @@ impl Node {
                 leads: leads.get(&node).copied().unwrap_or(0),
                 zone: self.router.catalog().zone_of(node),
                 // Plus the catalog, of which every member has a replica.
-                copies: copies.get(&node).copied().unwrap_or(0) + 1,
+                replica_count: replica_counts.get(&node).copied().unwrap_or(0) + 1,
                 draining: is(node, |m| m.draining),
                 leaving: is(node, |m| m.leaving),
             })
@@ -182,7 +182,7 @@ fn partition_status(router: &Router, route: &Route) -> PartitionStatus {
             .catalog()
             .read(|c| c.placement_of(partition).is_some()),
         lag: lag.collect(),
-        copy: status.map(|status| CopyStatus {
+        replica: status.map(|status| ReplicaStatus {
             term: status.term,
             last_log_index: status.last_log_index,
             applied_index: status.applied_index,

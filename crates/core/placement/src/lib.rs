@@ -3,18 +3,18 @@
 //! These are pure functions of the catalog's rows and the members' reports, with no network, clock or tasks. The router
 //! uses them to choose leaders and the partitions of new queues; the cluster crate stores and executes the plan.
 
-mod copies;
 mod leaders;
 mod liveness;
 mod load_balance;
 mod partition_choice;
 mod plan;
 mod replica_sets;
+mod replication;
 
-pub use copies::{CATALOG_VOTERS_MAX, COPIES, Vote};
 pub use leaders::{leader_of_set, preferred_leader};
 pub use liveness::{FailureDetector, Liveness, Observation, Observations};
 pub use load_balance::{Exchange, Watch, Work};
 pub use partition_choice::{OpenPartition, choose_partitions};
 pub use plan::{Blocked, Plan, Reported, RowVersions, Votes, set_of};
 pub use replica_sets::{Candidate, Sets, plan, plan_leaders};
+pub use replication::{CATALOG_VOTERS_MAX, REPLICATION_FACTOR, Vote};

@@ -14,8 +14,8 @@ use levada_types::{NodeId, PartitionId};
 
 pub use self::repair::Blocked;
 use crate::Liveness;
-use crate::copies::{CATALOG_VOTERS_MAX, COPIES};
 use crate::replica_sets::{Candidate, Sets, plan, plan_leaders};
+use crate::replication::{CATALOG_VOTERS_MAX, REPLICATION_FACTOR};
 
 /// Maximum number of concurrent replica moves in the cluster. No two of them have the same destination.
 const MOVES_AT_ONCE: usize = 2;
@@ -97,7 +97,7 @@ impl Plan {
         let members = catalog.members().count();
         let has_rows = catalog.placements().next().is_some();
         // While a node is being replaced, the old and the new member have the same address.
-        if addresses.len() < members || (members <= COPIES && !has_rows) {
+        if addresses.len() < members || (members <= REPLICATION_FACTOR && !has_rows) {
             return None;
         }
         let staying = catalog.members().filter(|m| !m.leaving);
@@ -180,7 +180,7 @@ impl Plan {
     fn planned(&self, now: &Sets) -> Sets {
         let mut data = now.clone();
         let catalog = data.remove(&PartitionId::CATALOG);
-        let mut planned = plan(&self.candidates, &data, COPIES);
+        let mut planned = plan(&self.candidates, &data, REPLICATION_FACTOR);
         if let Some(voters) = catalog {
             let catalog = BTreeMap::from([(PartitionId::CATALOG, voters)]);
             planned.extend(plan(&self.candidates, &catalog, CATALOG_VOTERS_MAX));
@@ -239,16 +239,16 @@ impl Plan {
             let Some(set) = now.get_mut(partition) else {
                 continue;
             };
-            let copies = if *partition == PartitionId::CATALOG {
+            let replica_count = if *partition == PartitionId::CATALOG {
                 CATALOG_VOTERS_MAX
             } else {
-                COPIES
+                REPLICATION_FACTOR
             };
             let stays = planned.get(partition).cloned().unwrap_or_default();
             let mut chosen: BTreeSet<NodeId> = set.intersection(&stays).copied().collect();
             let more = lost.contains(partition).then_some(&stays);
             for node in set.iter().chain(more.into_iter().flatten()) {
-                if chosen.len() < copies {
+                if chosen.len() < replica_count {
                     chosen.insert(*node);
                 }
             }

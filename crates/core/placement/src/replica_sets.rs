@@ -21,7 +21,11 @@ pub struct Candidate {
 }
 
 /// Computes the desired replica sets, with as few moves from the current ones as possible.
-pub fn plan(candidates: &BTreeMap<NodeId, Candidate>, current: &Sets, copies: usize) -> Sets {
+pub fn plan(
+    candidates: &BTreeMap<NodeId, Candidate>,
+    current: &Sets,
+    replica_count: usize,
+) -> Sets {
     let mut sets = current.clone();
     let mut counts: BTreeMap<NodeId, usize> = candidates.keys().map(|n| (*n, 0)).collect();
     for set in sets.values_mut() {
@@ -32,7 +36,7 @@ pub fn plan(candidates: &BTreeMap<NodeId, Candidate>, current: &Sets, copies: us
     }
     let crowding = |set: &BTreeSet<NodeId>| crowding(candidates, set);
     for set in sets.values_mut() {
-        while set.len() > copies {
+        while set.len() > replica_count {
             let worst = set.iter().copied().min_by_key(|node| {
                 let mut without = set.clone();
                 without.remove(node);
@@ -43,7 +47,7 @@ pub fn plan(candidates: &BTreeMap<NodeId, Candidate>, current: &Sets, copies: us
             set.remove(&worst);
             *counts.entry(worst).or_default() -= 1;
         }
-        while set.len() < copies {
+        while set.len() < replica_count {
             let best = candidates
                 .iter()
                 .filter(|(node, _)| !set.contains(node))
@@ -298,13 +302,13 @@ mod tests {
     }
 
     /// The least crowding that a set of these members can have.
-    fn least_crowding(members: &BTreeMap<NodeId, Candidate>, copies: usize) -> usize {
+    fn least_crowding(members: &BTreeMap<NodeId, Candidate>, replica_count: usize) -> usize {
         let mut free: BTreeMap<&str, usize> = BTreeMap::new();
         for member in members.values().filter(|member| member.takes) {
             *free.entry(&member.zone).or_default() += 1;
         }
         let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
-        for _ in 0..copies {
+        for _ in 0..replica_count {
             let next = free
                 .iter()
                 .filter(|(zone, size)| taken.get(*zone).unwrap_or(&0) < size)
@@ -324,10 +328,10 @@ mod tests {
     }
 
     fn check(members: &BTreeMap<NodeId, Candidate>, sets: &Sets) {
-        let copies = members.len().min(3);
-        let least = least_crowding(members, copies);
+        let replica_count = members.len().min(3);
+        let least = least_crowding(members, replica_count);
         for (partition, set) in sets {
-            assert_eq!(set.len(), copies, "{partition}: {set:?}");
+            assert_eq!(set.len(), replica_count, "{partition}: {set:?}");
             assert!(set.iter().all(|node| members.contains_key(node)));
             assert_eq!(
                 crowding(members, set),

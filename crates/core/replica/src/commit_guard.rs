@@ -17,7 +17,7 @@ use prost::Message as _;
 use crate::codec::{self, LogId};
 use crate::config::TypeConfig;
 use crate::network::method;
-use crate::{proto, removed_copies};
+use crate::{proto, removed_replicas};
 
 /// The timeout of one request to a leader.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -105,7 +105,9 @@ impl KnownCommits {
     /// Reads the known commits from the log. The catalog is always included.
     pub fn of(log: &LogStore) -> Self {
         let mut partitions = log.partitions();
-        partitions.retain(|id| !removed_copies::is_mark(*id) && removed_copies::has_copy(*id, log));
+        partitions.retain(|id| {
+            !removed_replicas::is_tombstone(*id) && removed_replicas::has_replica(*id, log)
+        });
         partitions.push(PartitionId::CATALOG);
         let commit = |id| (id, stored(log, id, StateKey::KNOWN_COMMIT));
         Self(partitions.into_iter().map(commit).collect())

@@ -19,7 +19,7 @@ mod log_store;
 mod machine;
 mod network;
 mod receive_limit;
-mod removed_copies;
+mod removed_replicas;
 mod replay;
 mod replicas;
 mod session;
@@ -50,6 +50,6 @@ pub use group::{
 pub use host::{Blocking, Host, Started};
 pub use machine::block_id;
 pub use receive_limit::{ReceiveLimit, SpaceLimit};
-pub use removed_copies::is_mark;
+pub use removed_replicas::is_tombstone;
 pub use replay::Replay;
 pub use replicas::{Replicas, is_raft_method};

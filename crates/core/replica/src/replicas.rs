@@ -32,7 +32,7 @@ use crate::machine::{Applied, Machine};
 use crate::network::{Network, method};
 use crate::receive_limit::ReceiveLimit;
 use crate::session::Seat;
-use crate::{proto, removed_copies};
+use crate::{proto, removed_replicas};
 
 /// Whether an RPC method is handled by [`Replicas`].
 pub fn is_raft_method(method: u32) -> bool {
@@ -50,7 +50,7 @@ pub struct Replicas {
     options: ReplicaOptions,
     groups: RwLock<BTreeMap<PartitionId, Arc<Group>>>,
     /// For each replica that was removed and added again, the entry that its log must reach before it may vote.
-    must_reach: RwLock<BTreeMap<PartitionId, LogId>>,
+    required_log_id: RwLock<BTreeMap<PartitionId, LogId>>,
     /// Nodes whose process is known to have exited; see [`Replicas::peer_died`].
     dead: watch::Sender<BTreeSet<NodeId>>,
     /// Nodes that should not become leaders.
@@ -83,7 +83,7 @@ impl Replicas {
             )),
             options,
             groups: RwLock::default(),
-            must_reach: RwLock::default(),
+            required_log_id: RwLock::default(),
             dead: watch::Sender::new(BTreeSet::new()),
             passive: RwLock::default(),
             incoming,
@@ -94,10 +94,10 @@ impl Replicas {
     /// Starts this node's replica of a partition from its stored state.
     #[boxed]
     pub async fn open(&self, partition: PartitionId) -> io::Result<Arc<Group>> {
-        let must_reach =
-            removed_copies::restore_vote(partition, &self.log, &self.checkpoints).await?;
-        if let Some(must_reach) = must_reach {
-            self.must_reach().insert(partition, must_reach);
+        let required_log_id =
+            removed_replicas::restore_vote(partition, &self.log, &self.checkpoints).await?;
+        if let Some(required_log_id) = required_log_id {
+            self.required_log_id().insert(partition, required_log_id);
         }
         self.receive_limit.opened(partition);
         let roster = self.peers.roster().clone();
@@ -138,13 +138,15 @@ impl Replicas {
         )
         .await
         .map_err(|error| crate::codec::load_error(!is_system_error(&error.to_string()), error))?;
-        if let Some(must_reach) = must_reach {
+        if let Some(required_log_id) = required_log_id {
             // The replica must not start elections either, although the old entries that it receives again may make it
             // a voter.
             raft.runtime_config().elect(false);
             let (raft, log) = (raft.clone(), self.log.clone());
             tokio::spawn(async move {
-                if removed_copies::has_reached(partition, must_reach, &raft, log).await {
+                if removed_replicas::wait_until_reached(partition, required_log_id, &raft, log)
+                    .await
+                {
                     raft.runtime_config().elect(true);
                 }
             });
@@ -171,19 +173,19 @@ impl Replicas {
     }
 
     /// Whether the disk holds a replica of the partition that has a vote or entries.
-    pub fn has_copy(&self, partition: PartitionId) -> bool {
-        removed_copies::has_copy(partition, &self.log)
+    pub fn has_replica(&self, partition: PartitionId) -> bool {
+        removed_replicas::has_replica(partition, &self.log)
     }
 
     /// Whether a replica of the partition was ever removed from this node.
-    pub fn was_given_away(&self, partition: PartitionId) -> bool {
-        removed_copies::has_mark(partition, &self.log)
+    pub fn was_removed(&self, partition: PartitionId) -> bool {
+        removed_replicas::has_tombstone(partition, &self.log)
     }
 
     /// Stops this node's replica of a partition and deletes its data. The replica must no longer be a member of its
     /// group.
     #[boxed]
-    pub async fn give_away(&self, partition: PartitionId) -> io::Result<()> {
+    pub async fn remove_replica(&self, partition: PartitionId) -> io::Result<()> {
         let group = self
             .groups
             .write()
@@ -192,8 +194,8 @@ impl Replicas {
         if let Some(group) = group {
             group.shutdown().await;
         }
-        let before = self.must_reach().remove(&partition);
-        removed_copies::give_away(
+        let before = self.required_log_id().remove(&partition);
+        removed_replicas::remove_replica(
             partition,
             before,
             &self.log,
@@ -203,20 +205,22 @@ impl Replicas {
         .await
     }
 
-    fn must_reach(&self) -> std::sync::RwLockWriteGuard<'_, BTreeMap<PartitionId, LogId>> {
-        self.must_reach.write().unwrap_or_else(|e| e.into_inner())
+    fn required_log_id(&self) -> std::sync::RwLockWriteGuard<'_, BTreeMap<PartitionId, LogId>> {
+        self.required_log_id
+            .write()
+            .unwrap_or_else(|e| e.into_inner())
     }
 
     /// Whether the replica was removed and added again, and its log has not yet reached the removed replica's last
     /// entry.
     fn must_not_vote(&self, partition: PartitionId) -> io::Result<bool> {
-        let must_reach = self.must_reach().get(&partition).copied();
-        let Some(must_reach) = must_reach else {
+        let required_log_id = self.required_log_id().get(&partition).copied();
+        let Some(required_log_id) = required_log_id else {
             return Ok(false);
         };
-        let reached = removed_copies::reaches(partition, must_reach, &self.log)?;
+        let reached = removed_replicas::reaches(partition, required_log_id, &self.log)?;
         if reached {
-            self.must_reach().remove(&partition);
+            self.required_log_id().remove(&partition);
         }
         Ok(!reached)
     }
@@ -314,7 +318,7 @@ impl Replicas {
         partition: PartitionId,
         attempts: usize,
     ) -> bool {
-        if self.must_reach().contains_key(&partition) {
+        if self.required_log_id().contains_key(&partition) {
             return false;
         }
         let gone = self.dead.borrow();

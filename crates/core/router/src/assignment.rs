@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_engine::QUEUE_PARTITIONS_DEFAULT;
 use levada_placement::{
-    CATALOG_VOTERS_MAX, COPIES, OpenPartition, Vote, choose_partitions, leader_of_set,
+    CATALOG_VOTERS_MAX, OpenPartition, REPLICATION_FACTOR, Vote, choose_partitions, leader_of_set,
     preferred_leader,
 };
 use levada_types::{NodeId, PartitionId};
@@ -26,14 +26,14 @@ impl Router {
             if let Some(row) = catalog.placement_of(partition) {
                 return Some(row.nodes.contains(&self.node().0));
             }
-            (1..=COPIES)
+            (1..=REPLICATION_FACTOR)
                 .contains(&catalog.members().count())
                 .then_some(true)
         })
     }
 
     /// Whether this node has a replica of every partition, and is supposed to retain all of them.
-    pub fn has_all(&self) -> bool {
+    pub fn has_all_replicas(&self) -> bool {
         let routes = self.routes();
         routes.iter().all(|route| {
             route.group().is_some() && self.is_assigned(route.partition()) != Some(false)
@@ -64,15 +64,15 @@ impl Router {
         let max = if partition == PartitionId::CATALOG {
             CATALOG_VOTERS_MAX
         } else {
-            COPIES
+            REPLICATION_FACTOR
         };
         match self.catalog().nodes_of(partition) {
             Some(nodes) => {
-                let copies = nodes.len();
+                let replica_count = nodes.len();
                 let nodes = nodes.into_iter().filter(|n| members.contains_key(n));
                 Vote::Only {
                     nodes: nodes.collect(),
-                    copies,
+                    replica_count,
                 }
             }
             None if members.len() <= max => Vote::All,

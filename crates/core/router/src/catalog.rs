@@ -7,11 +7,11 @@ use levada_replica::{Group, RowChanges};
 use levada_types::{NodeId, PartitionId, QueueId};
 
 /// This node's replica of the catalog. It may be stale: see [`crate::Router::catch_up_catalog`].
-pub struct CatalogCopy {
+pub struct LocalCatalog {
     group: Arc<Group>,
 }
 
-impl CatalogCopy {
+impl LocalCatalog {
     pub(crate) fn new(group: Arc<Group>) -> Self {
         Self { group }
     }

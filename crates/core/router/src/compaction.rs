@@ -68,7 +68,7 @@ pub async fn compact_blocks(router: Router) {
             current.insert(candidate, rejected_at);
         }
         if bytes > 0 {
-            release_old_copies(&router).await;
+            free_replaced_blocks(&router).await;
         }
         (previous, last_round) = (current, Instant::now());
     }
@@ -136,7 +136,7 @@ pub(crate) fn total_bytes(records: &[(u64, Bytes)]) -> u64 {
     records.iter().map(|(_, record)| record.len() as u64).sum()
 }
 
-pub(crate) async fn release_old_copies(router: &Router) {
+pub(crate) async fn free_replaced_blocks(router: &Router) {
     let store = router.records().blocks.clone();
     // A failed sync aborts the process.
     let _ = router

@@ -35,7 +35,7 @@ pub type RequestHandler = Box<
 >;
 
 /// A task that runs as long as the node has a replica of a partition.
-pub type CopyTask = Box<dyn Fn(Router, Arc<Group>) -> BoxFuture<'static, ()> + Send + Sync>;
+pub type ReplicaTask = Box<dyn Fn(Router, Arc<Group>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Receives events from this node's replicas. Its methods are called between log entries, so they must return quickly.
 pub trait Watcher: Send + Sync {
@@ -70,7 +70,7 @@ pub struct Duties {
     /// Request handlers by RPC method.
     pub handlers: BTreeMap<u32, RequestHandler>,
     /// Tasks that run for each local replica.
-    pub beside_copies: Vec<CopyTask>,
+    pub replica_tasks: Vec<ReplicaTask>,
     /// Watchers, in the order in which they are notified.
     pub watchers: Vec<Arc<dyn Watcher>>,
 }
@@ -96,7 +96,7 @@ impl Duties {
     /// Adds the hooks of another crate.
     pub fn extend(&mut self, other: Self) {
         self.handlers.extend(other.handlers);
-        self.beside_copies.extend(other.beside_copies);
+        self.replica_tasks.extend(other.replica_tasks);
         self.watchers.extend(other.watchers);
     }
 }

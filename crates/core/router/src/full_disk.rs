@@ -13,7 +13,7 @@ use levada_rpc::RemoteError;
 use levada_types::QueueId;
 use prost::Message as _;
 
-use crate::compaction::{release_old_copies, round_bytes_max, total_bytes};
+use crate::compaction::{free_replaced_blocks, round_bytes_max, total_bytes};
 use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
 use crate::{PeerRequest, Route, RouteError, Router, method};
 
@@ -94,7 +94,7 @@ pub async fn recover_paused_replicas(router: Router) {
             }
         }
         if written > 0 {
-            release_old_copies(&router).await;
+            free_replaced_blocks(&router).await;
         }
     }
 }

@@ -55,12 +55,12 @@ pub mod proto {
     include!("../generated/levada.v1.cluster.rs");
 }
 
-pub use catalog::CatalogCopy;
+pub use catalog::LocalCatalog;
 pub use catalog_rounds::CatalogRounds;
 pub use claim_guard::ClaimGuard;
 pub use compaction::compact_blocks;
 pub use dropped::{DropCounters, DropReason, Dropped};
-pub use duties::{CatalogChange, CopyTask, Duties, PeerRequest, RequestHandler, Watcher};
+pub use duties::{CatalogChange, Duties, PeerRequest, ReplicaTask, RequestHandler, Watcher};
 pub use error::RouteError;
 pub use expiry::with_write_expiry;
 pub use full_disk::recover_paused_replicas;

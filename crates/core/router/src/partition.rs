@@ -32,7 +32,7 @@ pub struct Route {
     pub(crate) location: Arc<Location>,
     proposer: Arc<Proposer>,
     /// Cancels the tasks of the local replica, if there is one.
-    copy: Mutex<CancellationToken>,
+    replica_stop: Mutex<CancellationToken>,
     /// The local replica may be incomplete, or no longer a member of its group.
     catching_up: AtomicBool,
     /// The local replica cannot follow its leader, because the disk has stalled.
@@ -105,7 +105,7 @@ impl Route {
         let location = proposer.location.clone();
         Self {
             location,
-            copy: Mutex::default(),
+            replica_stop: Mutex::default(),
             catching_up: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
             paused: AtomicBool::new(false),
@@ -280,16 +280,16 @@ impl Route {
     }
 
     /// Attaches a newly opened local replica. `stop` cancels the replica's tasks.
-    pub fn begin_copy(&self, group: Arc<Group>, stop: CancellationToken) {
-        *self.copy.lock().unwrap_or_else(|e| e.into_inner()) = stop;
+    pub fn attach_replica(&self, group: Arc<Group>, stop: CancellationToken) {
+        *self.replica_stop.lock().unwrap_or_else(|e| e.into_inner()) = stop;
         self.location.set_group(Some(group));
     }
 
     /// Cancels the local replica's tasks, and detaches it.
-    pub fn end_copy(&self) {
-        let copy = self.copy.lock().unwrap_or_else(|e| e.into_inner());
-        copy.cancel();
-        drop(copy);
+    pub fn detach_replica(&self) {
+        let replica_stop = self.replica_stop.lock().unwrap_or_else(|e| e.into_inner());
+        replica_stop.cancel();
+        drop(replica_stop);
         self.location.set_group(None);
     }
 

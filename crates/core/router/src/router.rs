@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::catalog::CatalogCopy;
+use crate::catalog::LocalCatalog;
 use crate::dropped::DropCounters;
 use crate::duties::{Duties, Watcher};
 use crate::loads::Loads;
@@ -30,7 +30,7 @@ use crate::records::Records;
 use crate::resolver::Resolver;
 use crate::standing::StandingClaims;
 use crate::waiters::Waiters;
-use crate::{CopyTask, RouteError, Supervisor};
+use crate::{ReplicaTask, RouteError, Supervisor};
 
 /// The result of a catalog change. The outer error is a routing failure; the inner error is the catalog's rejection.
 pub type Change<T> = Result<Result<T, CatalogError>, RouteError>;
@@ -77,7 +77,7 @@ pub(crate) struct Shared {
     records: Arc<Records>,
     waiters: Waiters,
     standing: Arc<StandingClaims>,
-    catalog: CatalogCopy,
+    catalog: LocalCatalog,
     /// The route to every partition, whether or not it has a local replica. Entries are never removed.
     partitions: RwLock<BTreeMap<PartitionId, Arc<Route>>>,
     loads: Loads,
@@ -113,7 +113,7 @@ impl Router {
             records: components.records,
             waiters: Waiters::default(),
             standing: Arc::default(),
-            catalog: CatalogCopy::new(components.catalog),
+            catalog: LocalCatalog::new(components.catalog),
             partitions: RwLock::default(),
             loads: Loads::default(),
             dropped: DropCounters::default(),
@@ -174,7 +174,7 @@ impl Router {
 
     /// This node's replica of the catalog.
     #[inline]
-    pub fn catalog(&self) -> &CatalogCopy {
+    pub fn catalog(&self) -> &LocalCatalog {
         &self.shared.catalog
     }
 
@@ -315,7 +315,8 @@ impl Router {
     /// Recomputes [`Self::needs_leader_gossip`].
     pub fn look_for_gaps(&self) {
         self.shared.partial.send_if_modified(|partial| {
-            let was = std::mem::replace(partial, !self.has_all() || self.is_disk_stalled());
+            let was =
+                std::mem::replace(partial, !self.has_all_replicas() || self.is_disk_stalled());
             was != *partial
         });
     }
@@ -393,8 +394,8 @@ impl Router {
     }
 
     /// The tasks that higher-level crates run for each local replica.
-    pub fn copy_tasks(&self) -> &[CopyTask] {
-        &self.shared.duties.beside_copies
+    pub fn replica_tasks(&self) -> &[ReplicaTask] {
+        &self.shared.duties.replica_tasks
     }
 
     pub(crate) fn watchers(&self) -> impl Iterator<Item = &dyn Watcher> {

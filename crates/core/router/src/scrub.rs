@@ -36,7 +36,7 @@ pub enum Verdict {
 }
 
 /// Why no peer returned a block.
-pub struct NoCopy {
+pub struct FetchFailure {
     /// Whether every peer has responded.
     pub has_all_responses: bool,
     /// Why a peer may still have a good copy; `None` if all have reported damage.
@@ -121,7 +121,7 @@ impl Router {
             Some(cached) => Ok(cached.to_vec()),
             None => self.fetch_from_peers(group, id).await,
         };
-        let records = match copy.map_err(|no_copy| no_copy.obstacle) {
+        let records = match copy.map_err(|failure| failure.obstacle) {
             Ok(records) => records,
             Err(Some(obstacle)) => return Verdict::Damaged(format!("{damage}; {obstacle}")),
             Err(None) => return Verdict::Lost(damage.to_string()),
@@ -151,9 +151,9 @@ impl Router {
         &self,
         group: &Group,
         id: BlockId,
-    ) -> Result<Vec<(u64, Bytes)>, NoCopy> {
+    ) -> Result<Vec<(u64, Bytes)>, FetchFailure> {
         let status = group.status();
-        let mut no_copy = NoCopy {
+        let mut failure = FetchFailure {
             has_all_responses: true,
             obstacle: None,
         };
@@ -167,13 +167,13 @@ impl Router {
                 Ok(records) => return Ok(records),
                 Err(CallError::Remote(error)) if error.code == method::UNREADABLE => {}
                 Err(error) => {
-                    no_copy.has_all_responses &= matches!(error, CallError::Remote(_));
-                    no_copy.obstacle =
+                    failure.has_all_responses &= matches!(error, CallError::Remote(_));
+                    failure.obstacle =
                         Some(format!("failed to fetch a copy from node {node}: {error}"));
                 }
             }
         }
-        Err(no_copy)
+        Err(failure)
     }
 
     /// Rereads the checkpoints from the disk, and replaces them with the running state if they are damaged.

@@ -331,7 +331,7 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
         page,
         "levada_partition_term",
         "Current Raft term of the partition",
-        &|p| Some(p.copy.as_ref()?.term),
+        &|p| Some(p.replica.as_ref()?.term),
     );
     of_each(
         page,
@@ -349,13 +349,13 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
         page,
         "levada_partition_last_log_index",
         "Index of the partition's last Raft log entry on this node",
-        &|p| Some(p.copy.as_ref()?.last_log_index),
+        &|p| Some(p.replica.as_ref()?.last_log_index),
     );
     of_each(
         page,
         "levada_partition_applied_index",
         "Index of the partition's last Raft log entry applied on this node",
-        &|p| Some(p.copy.as_ref()?.applied_index),
+        &|p| Some(p.replica.as_ref()?.applied_index),
     );
     let name = "levada_partition_lag_entries";
     page.family(

@@ -51,7 +51,7 @@ fn member(member: MemberStatus, me: NodeId, repair: &RepairStatus) -> Member {
         state: member.state.to_owned(),
         leads: member.leads,
         zone: member.zone,
-        replicas: member.copies,
+        replicas: member.replica_count,
         draining: member.draining,
         leaving: member.leaving,
         dead: repair.dead.contains(&member.node),
@@ -77,7 +77,7 @@ fn change(change: ChangeStatus) -> Change {
 fn partition(partition: &PartitionStatus, repair: &RepairStatus) -> Partition {
     let names =
         |nodes: &[NodeId]| -> Vec<String> { nodes.iter().map(ToString::to_string).collect() };
-    let copy = partition.copy.as_ref();
+    let replica = partition.replica.as_ref();
     Partition {
         partition: partition.partition.0,
         leader: partition.leader.map(|node| node.to_string()),
@@ -86,11 +86,11 @@ fn partition(partition: &PartitionStatus, repair: &RepairStatus) -> Partition {
         replica_set: names(&partition.set),
         placed: partition.placed,
         under_replicated: repair.under_replicated.contains(&partition.partition),
-        term: copy.map(|copy| copy.term),
-        last_log_index: copy.map(|copy| copy.last_log_index),
-        applied_index: copy.map(|copy| copy.applied_index),
-        voters: copy.map(|copy| names(&copy.voters)),
-        raft: copy.map(|copy| copy.raft.clone()),
+        term: replica.map(|replica| replica.term),
+        last_log_index: replica.map(|replica| replica.last_log_index),
+        applied_index: replica.map(|replica| replica.applied_index),
+        voters: replica.map(|replica| names(&replica.voters)),
+        raft: replica.map(|replica| replica.raft.clone()),
         lag: lag(&partition.lag),
     }
 }
@@ -125,7 +125,7 @@ mod tests {
                 spread: None,
                 set: vec![NodeId(7)],
                 placed: true,
-                copy: None,
+                replica: None,
                 lag: [(NodeId(7), 1)].into(),
             }],
         };

@@ -39,9 +39,11 @@ impl Invariant for Deduplication {
                 has(&mut self.ids, *number, *id)?;
                 has(&mut self.positions, *number, *position)
             }
-            Event::Topic(TopicEvent::Arrived { copies, .. }) => copies
-                .iter()
-                .try_for_each(|copy| has(&mut self.positions, copy.number, copy.published_at)),
+            Event::Topic(TopicEvent::Arrived { arrivals, .. }) => {
+                arrivals.iter().try_for_each(|arrival| {
+                    has(&mut self.positions, arrival.number, arrival.published_at)
+                })
+            }
             _ => Ok(()),
         }
     }

@@ -23,16 +23,16 @@ impl Invariant for Delivered {
             return Ok(());
         };
         self.addressed.see(event);
-        if let TopicEvent::Arrived { queue, copies } = event {
-            let copies = copies.iter().map(|copy| {
+        if let TopicEvent::Arrived { queue, arrivals } = event {
+            let arrivals = arrivals.iter().map(|arrival| {
                 let address = Address {
                     queue,
-                    subscription: copy.subscription,
-                    form: copy.form,
+                    subscription: arrival.subscription,
+                    form: arrival.form,
                 };
-                (copy.number, address)
+                (arrival.number, address)
             });
-            self.arrived.extend(copies);
+            self.arrived.extend(arrivals);
         }
         Ok(())
     }
@@ -44,7 +44,7 @@ impl Invariant for Delivered {
                 format!("message {number} was acknowledged under an id that it never had")
             })?;
             let not_there = to.iter().map(|address| (number, *address));
-            lost.extend(not_there.filter(|copy| !self.arrived.contains(copy)));
+            lost.extend(not_there.filter(|arrival| !self.arrived.contains(arrival)));
         }
         match lost.as_slice() {
             [] => Ok(()),

@@ -22,18 +22,18 @@ pub(super) struct GroupOrder {
 }
 
 impl GroupOrder {
-    fn arrived(&mut self, queue: &'static str, group: u64, copy: Arrival) -> Verdict {
-        let (partition, position) = copy.location;
+    fn arrived(&mut self, queue: &'static str, group: u64, arrival: Arrival) -> Verdict {
+        let (partition, position) = arrival.location;
         let (one, arrived) = self
             .arrived
             .entry((queue, group))
             .or_insert((partition, Rising::new()));
         if *one != partition {
             return Err(format!(
-                "group {group} of {queue} is in {one}, and {copy:?}"
+                "group {group} of {queue} is in {one}, and {arrival:?}"
             ));
         }
-        rises(arrived, position, copy.published_at)
+        rises(arrived, position, arrival.published_at)
             .map_err(|what| format!("group {group} of {queue}, by position in the queue: {what}"))
     }
 }
@@ -69,10 +69,10 @@ impl Invariant for GroupOrder {
                 rises(published, *number, *position)
                     .map_err(|what| format!("group {group}, by number: {what}"))
             }
-            Event::Topic(TopicEvent::Arrived { queue, copies }) => {
-                copies.iter().try_for_each(|copy| {
-                    let group = copy.group;
-                    group.map_or(Ok(()), |group| self.arrived(queue, group, *copy))
+            Event::Topic(TopicEvent::Arrived { queue, arrivals }) => {
+                arrivals.iter().try_for_each(|arrival| {
+                    let group = arrival.group;
+                    group.map_or(Ok(()), |group| self.arrived(queue, group, *arrival))
                 })
             }
             _ => Ok(()),

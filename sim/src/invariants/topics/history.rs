@@ -106,10 +106,10 @@ impl History {
                     published.acknowledged.get_or_insert(now);
                 }
             }
-            TopicEvent::Arrived { copies, .. } => {
-                let copies = copies.iter();
+            TopicEvent::Arrived { arrivals, .. } => {
+                let arrivals = arrivals.iter();
                 self.arrived
-                    .extend(copies.map(|copy| (copy.number, copy.subscription)));
+                    .extend(arrivals.map(|arrival| (arrival.number, arrival.subscription)));
             }
             TopicEvent::Addressed { .. } => {}
         }

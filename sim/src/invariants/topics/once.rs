@@ -21,17 +21,17 @@ impl Invariant for Once {
     }
 
     fn see(&mut self, event: &Event) -> Verdict {
-        let Event::Topic(TopicEvent::Arrived { queue, copies }) = event else {
+        let Event::Topic(TopicEvent::Arrived { queue, arrivals }) = event else {
             return Ok(());
         };
-        for copy in copies {
+        for arrival in arrivals {
             let first = self
                 .locations
-                .entry((queue, copy.number))
-                .or_insert(copy.location);
-            if *first != copy.location {
+                .entry((queue, arrival.number))
+                .or_insert(arrival.location);
+            if *first != arrival.location {
                 return Err(format!(
-                    "{queue} has {copy:?}, and another one at {first:?}"
+                    "{queue} has {arrival:?}, and another one at {first:?}"
                 ));
             }
         }

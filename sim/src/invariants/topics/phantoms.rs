@@ -16,21 +16,21 @@ pub(super) struct Phantoms {
 }
 
 impl Phantoms {
-    fn arrived(&mut self, queue: &'static str, copy: Arrival) -> Verdict {
+    fn arrived(&mut self, queue: &'static str, arrival: Arrival) -> Verdict {
         let address = Address {
             queue,
-            subscription: copy.subscription,
-            form: copy.form,
+            subscription: arrival.subscription,
+            form: arrival.form,
         };
-        let tries = self.addressed.to.get(&copy.number);
+        let tries = self.addressed.to.get(&arrival.number);
         let was_addressed =
             tries.is_some_and(|tries| tries.values().any(|to| to.contains(&address)));
-        if !was_addressed || form_of(queue) != copy.form {
+        if !was_addressed || form_of(queue) != arrival.form {
             return Err(format!(
-                "{queue} gave {copy:?}, and addressed was {tries:?}"
+                "{queue} gave {arrival:?}, and addressed was {tries:?}"
             ));
         }
-        self.arrived.insert((copy.number, address));
+        self.arrived.insert((arrival.number, address));
         Ok(())
     }
 }
@@ -46,9 +46,9 @@ impl Invariant for Phantoms {
         };
         self.addressed.see(event);
         match event {
-            TopicEvent::Arrived { queue, copies } => copies
+            TopicEvent::Arrived { queue, arrivals } => arrivals
                 .iter()
-                .try_for_each(|copy| self.arrived(queue, *copy)),
+                .try_for_each(|arrival| self.arrived(queue, *arrival)),
             _ => Ok(()),
         }
     }

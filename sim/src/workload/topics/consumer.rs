@@ -59,7 +59,7 @@ async fn take(
     }
     shared.note(Event::Topic(TopicEvent::Arrived {
         queue: name,
-        copies: received.messages.iter().map(arrival).collect(),
+        arrivals: received.messages.iter().map(arrival).collect(),
     }));
     if !shared.drains() && random.per_mille(FORGOTTEN_PER_MILLE) {
         return true;

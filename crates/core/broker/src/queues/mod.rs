@@ -45,7 +45,7 @@ pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
         peek::handle_peek(&router, request).await
     });
     let state = state.clone();
-    duties.beside_copies.push(Box::new(move |router, group| {
+    duties.replica_tasks.push(Box::new(move |router, group| {
         let broker = Broker::new(router, state.clone());
         Box::pin(move_tasks::run_moves(broker, group))
     }));

@@ -45,11 +45,11 @@ impl Broker {
             let mut notified = std::pin::pin!(parked.notify.notified());
             notified.as_mut().enable();
             let is_here = |partition| {
-                let has_copy = self
+                let has_replica = self
                     .router
                     .route(partition)
                     .is_some_and(|r| r.serving_group().is_some());
-                (has_copy || !was_empty) && self.may_hold(queue.id, partition)
+                (has_replica || !was_empty) && self.may_hold(queue.id, partition)
             };
             if partition_set.partitions.iter().copied().any(is_here) {
                 return Ok(());

@@ -19,7 +19,7 @@ pub use policies::PolicyEdit;
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
     usage::add_duties(duties, &state.usage);
     let state = state.clone();
-    duties.beside_copies.push(Box::new(move |router, group| {
+    duties.replica_tasks.push(Box::new(move |router, group| {
         Box::pin(scale_out::run(Broker::new(router, state.clone()), group))
     }));
 }

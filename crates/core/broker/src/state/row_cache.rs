@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::sync::{Arc, RwLock};
 
 use levada_engine::Catalog;
-use levada_router::CatalogCopy;
+use levada_router::LocalCatalog;
 use levada_types::{AccountId, Region};
 
 /// Maximum number of rows in one cache. A full cache is cleared.
@@ -36,7 +36,7 @@ impl<K: Eq + Hash, T> Cached<K, T> {
     /// Returns the current row for a key, and calls `read` on the local catalog if it is not cached.
     pub(crate) fn get(
         &self,
-        catalog: &CatalogCopy,
+        catalog: &LocalCatalog,
         key: &K,
         read: impl FnOnce(&Catalog) -> Option<T>,
     ) -> Option<Arc<T>>

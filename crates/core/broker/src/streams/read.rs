@@ -178,8 +178,8 @@ impl Broker {
                 return Ok(read);
             }
             let route = self.router.route(PartitionId(shard.partition));
-            let has_copy = route.is_some_and(|route| route.serving_group().is_some());
-            let until = if has_copy {
+            let has_replica = route.is_some_and(|route| route.serving_group().is_some());
+            let until = if has_replica {
                 deadline
             } else {
                 deadline.min(Instant::now() + LOOK_EVERY)

@@ -103,7 +103,7 @@ async fn read_from_any_replica(
     }
     match broker.router.fetch_from_peers(group, id).await {
         Ok(block) => Ok(Some(block)),
-        Err(no_copy) if no_copy.has_all_responses => Ok(None),
+        Err(fetch_error) if fetch_error.has_all_responses => Ok(None),
         Err(_) => Err("a replica that may have a copy is unreachable".to_owned()),
     }
 }

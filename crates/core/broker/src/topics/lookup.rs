@@ -117,9 +117,9 @@ impl Broker {
         &self,
         find: impl for<'a> Fn(&'a levada_engine::Catalog) -> Option<&'a Arc<Row>> + Sync,
     ) -> Result<Option<Arc<Row>>, RouteError> {
-        let copy = self.router.catalog();
+        let local_catalog = self.router.catalog();
         self.router
-            .find_in_catalog(|| copy.read(|catalog| find(catalog).cloned()))
+            .find_in_catalog(|| local_catalog.read(|catalog| find(catalog).cloned()))
             .await
     }
 

@@ -303,8 +303,8 @@ impl Broker {
         topic: u64,
         partition: PartitionId,
     ) -> Result<(), RouteError> {
-        let copy = self.router.catalog();
-        let config = || copy.read(|catalog| catalog.topic(topic).map(topic_config_of));
+        let local_catalog = self.router.catalog();
+        let config = || local_catalog.read(|catalog| catalog.topic(topic).map(topic_config_of));
         if config().is_none() {
             self.router.catch_up_catalog().await?;
         }

@@ -34,8 +34,8 @@ pub async fn keep_topics(broker: Broker) {
 }
 
 async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
-    let copy = broker.router.catalog();
-    let next = || copy.read(|catalog| catalog.topics_being_dropped().next());
+    let local_catalog = broker.router.catalog();
+    let next = || local_catalog.read(|catalog| catalog.topics_being_dropped().next());
     while let Some(topic) = next() {
         match broker.drop_topic(topic).await? {
             // `NoSuchTopic` means that another node has completed the deletion.
@@ -50,9 +50,9 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
             }
         }
     }
-    let now_ms = copy.group().now().as_millis();
+    let now_ms = local_catalog.group().now().as_millis();
     let before = Timestamp::from_millis(now_ms.saturating_sub(CONFIRMATION_TOKEN_MS));
-    let old: Vec<(u64, u64, u64)> = copy.read(|catalog| {
+    let old: Vec<(u64, u64, u64)> = local_catalog.read(|catalog| {
         let old = catalog.subscriptions_pending_since(before, PENDING_MAX);
         old.into_iter()
             .map(|row| (row.topic, row.number, row.version))

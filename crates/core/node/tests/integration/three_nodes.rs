@@ -27,8 +27,8 @@ async fn start_all(dir: &TempDir, addresses: &[SocketAddr]) -> Vec<Node> {
 }
 
 fn voters(partition: &PartitionStatus) -> &[NodeId] {
-    let copy = partition.copy.as_ref();
-    copy.map_or(&[], |copy| &copy.voters)
+    let replica = partition.replica.as_ref();
+    replica.map_or(&[], |replica| &replica.voters)
 }
 
 fn account() -> AccountId {

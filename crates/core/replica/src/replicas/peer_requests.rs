@@ -131,7 +131,7 @@ impl Replicas {
             // has lost entries. This also works with older leaders that have no timelines. A delayed heartbeat may be
             // meant for a removed replica, however.
             AppendEntriesResponse::Conflict
-                if self.peers.roster().is_checked() && !self.was_given_away(group.id()) =>
+                if self.peers.roster().is_checked() && !self.was_removed(group.id()) =>
             {
                 self.peers.roster().fence(Fence::Reverted(from));
                 return Err(stopped(

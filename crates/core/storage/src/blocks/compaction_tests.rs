@@ -19,7 +19,7 @@ fn open(dir: &Path, disk: Arc<dyn Disk>) -> BlockStore {
     let options = BlockOptions {
         cache_bytes: 0,
         open_files_max: 2,
-        copy_delay: Duration::MAX,
+        compaction_delay: Duration::MAX,
         work: Work::OnCall,
         fatal: Arc::new(|_| {}),
         disk,

@@ -19,7 +19,7 @@ fn fault_options(disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> BlockOptions 
         backlog_blocks: 4,
         cache_bytes: 8 << 10,
         segment_bytes: 16 << 10,
-        copy_delay: Duration::ZERO,
+        compaction_delay: Duration::ZERO,
         ..BlockOptions::default()
     }
 }

@@ -120,7 +120,7 @@ pub struct BlockOptions {
     pub segment_bytes: u64,
     /// How long a segment must be sparse before it is compacted. The delay avoids wasted work, because every segment of
     /// a backlog that is being consumed or expiring is briefly sparse before it becomes empty.
-    pub copy_delay: Duration,
+    pub compaction_delay: Duration,
     /// Maximum number of segment files that stay open for reading.
     pub open_files_max: usize,
     /// Called when a write or a sync fails.
@@ -151,7 +151,7 @@ impl Default for BlockOptions {
             backlog_blocks: 32,
             cache_bytes: 128 << 20,
             segment_bytes: 64 << 20,
-            copy_delay: Duration::from_secs(30),
+            compaction_delay: Duration::from_secs(30),
             open_files_max: Budget::current().cached_files,
             fatal: abort_process(),
             disk: Arc::new(RealDisk),

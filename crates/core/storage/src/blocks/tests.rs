@@ -14,7 +14,7 @@ pub(super) fn options() -> BlockOptions {
         unwritten_bytes: 64 << 10,
         cache_bytes: 32 << 10,
         segment_bytes: 64 << 10,
-        copy_delay: Duration::ZERO,
+        compaction_delay: Duration::ZERO,
         ..BlockOptions::default()
     }
 }
@@ -150,9 +150,9 @@ fn empty_segments_are_deleted_and_sparse_ones_compacted() {
 }
 
 /// Two hundred blocks in more than a dozen segments.
-fn backlog(dir: &Path, copy_delay: Duration, work: Work) -> BlockStore {
+fn backlog(dir: &Path, compaction_delay: Duration, work: Work) -> BlockStore {
     let options = BlockOptions {
-        copy_delay,
+        compaction_delay,
         work,
         ..options()
     };
@@ -166,9 +166,9 @@ fn backlog(dir: &Path, copy_delay: Duration, work: Work) -> BlockStore {
 
 #[test]
 fn backlog_consumed_within_the_delay_is_not_compacted() {
-    let copied = |copy_delay| {
+    let copied = |compaction_delay| {
         let dir = tempfile::tempdir().unwrap();
-        let store = backlog(dir.path(), copy_delay, Work::OnCall);
+        let store = backlog(dir.path(), compaction_delay, Work::OnCall);
         for first in 0..200 {
             store.drop_block(id(P1, first));
             while store.work() {}

@@ -69,7 +69,7 @@ enum Job {
     Delete(Vec<Segment>),
     WriteBehind,
     Write(ToWrite),
-    Copy(u64),
+    Compact(u64),
     End,
 }
 
@@ -92,7 +92,7 @@ fn next_job(index: &mut MutexGuard<'_, Index>, shared: &Shared) -> Option<Job> {
     if let Some(block) = index.next_of_backlog() {
         return Some(Job::Write(block));
     }
-    index.sparse(&shared.options).map(Job::Copy)
+    index.sparse(&shared.options).map(Job::Compact)
 }
 
 fn wait(shared: &Shared) -> Job {
@@ -178,7 +178,7 @@ impl Writer {
             Job::Delete(segments) => self.delete(&segments),
             Job::WriteBehind => self.write_behind(),
             Job::Write(block) => self.write(&[block]),
-            Job::Copy(segment) => self.compact(segment),
+            Job::Compact(segment) => self.compact(segment),
         };
         if let Err(e) = result {
             fail(&self.shared, &e, std::mem::take(&mut self.waiting));

@@ -7,7 +7,7 @@ mod receive_order;
 use std::sync::Arc;
 
 use levada_replica::Group;
-use levada_router::CatalogCopy;
+use levada_router::LocalCatalog;
 use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region};
 
 use self::delivery_failures::Failures;
@@ -32,7 +32,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn numbered(&self, catalog: &CatalogCopy, number: QueueId) -> Option<Arc<Queue>> {
+    pub(crate) fn numbered(&self, catalog: &LocalCatalog, number: QueueId) -> Option<Arc<Queue>> {
         self.by_number.get(catalog, &number, |catalog| {
             catalog
                 .any_queue(number)
@@ -45,7 +45,7 @@ impl State {
     /// catalog has the queue.
     pub(crate) fn note_ready(
         &self,
-        catalog: &CatalogCopy,
+        catalog: &LocalCatalog,
         queue: QueueId,
         partition: PartitionId,
     ) -> bool {
@@ -63,7 +63,7 @@ impl State {
     }
 
     /// Marks the queues that already have claimable messages in a partition that this node has started to lead.
-    pub(crate) fn take_over(&self, catalog: &CatalogCopy, group: &Group) {
+    pub(crate) fn take_over(&self, catalog: &LocalCatalog, group: &Group) {
         self.failures.forget(group.id());
         let claimable: Vec<QueueId> = group.read(|p| {
             let is_claimable = |id: &QueueId| p.queue(*id).is_some_and(|v| v.claimable_now());

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, RwLock};
 
 use levada_engine::Subscription as Row;
 use levada_engine::proto::TopicRow;
-use levada_router::CatalogCopy;
+use levada_router::LocalCatalog;
 use levada_types::memory;
 
 use crate::model::Topic;
@@ -137,7 +137,7 @@ impl Audiences {
     }
 
     /// The subscribers of a topic's latest version in the local catalog, or `None` if the topic was deleted.
-    pub(crate) fn latest(&self, catalog: &CatalogCopy, topic: u64) -> Option<Arc<Audience>> {
+    pub(crate) fn latest(&self, catalog: &LocalCatalog, topic: u64) -> Option<Arc<Audience>> {
         let version_of =
             |topic| catalog.read(|catalog| catalog.topic(topic).map(|row| row.version));
         let version = version_of(topic)?;
@@ -161,14 +161,14 @@ impl Audiences {
 }
 
 /// Reads a topic and its confirmed subscriptions as of one version.
-fn rows_of(copy: &CatalogCopy, topic: u64) -> Option<(TopicRow, Vec<Arc<Row>>)> {
+fn rows_of(local_catalog: &LocalCatalog, topic: u64) -> Option<(TopicRow, Vec<Arc<Row>>)> {
     for attempt in 0..=PAGED_TRIES_MAX {
         let max = if attempt < PAGED_TRIES_MAX {
             READ_MAX
         } else {
             usize::MAX
         };
-        if let Some(found) = pages_of(copy, topic, max)? {
+        if let Some(found) = pages_of(local_catalog, topic, max)? {
             return Some(found);
         }
     }
@@ -177,7 +177,7 @@ fn rows_of(copy: &CatalogCopy, topic: u64) -> Option<(TopicRow, Vec<Arc<Row>>)> 
 
 /// Returns `None` if the topic does not exist, and `Some(None)` if it changed between two pages.
 fn pages_of(
-    copy: &CatalogCopy,
+    local_catalog: &LocalCatalog,
     topic: u64,
     max: usize,
 ) -> Option<Option<(TopicRow, Vec<Arc<Row>>)>> {
@@ -185,7 +185,7 @@ fn pages_of(
     let mut rows: Vec<Arc<Row>> = Vec::new();
     let mut after = 0;
     loop {
-        let (row, page) = copy.read(|catalog| {
+        let (row, page) = local_catalog.read(|catalog| {
             let row = catalog.topic(topic)?.clone();
             let page = catalog.subscriptions_of_topic(topic, after, max);
             let page: Vec<Arc<Row>> = page.into_iter().cloned().collect();

@@ -46,7 +46,7 @@ impl Index {
             let segments = self.segments.iter();
             segments.filter(move |(_, s)| !s.is_blocked() && fits(s))
         };
-        let is_due = |since| now.duration_since(since) >= options.copy_delay;
+        let is_due = |since| now.duration_since(since) >= options.compaction_delay;
         let is_urgent = |s: &Segment| {
             // The open segment is small at first, and would otherwise be compacted repeatedly.
             let bytes = if s.sealed { s.bytes } else { segment_bytes };

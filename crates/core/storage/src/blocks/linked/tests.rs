@@ -56,7 +56,12 @@ fn linked_files(dir: &Path) -> Vec<PathBuf> {
 }
 
 impl Stores {
-    fn open(dir: &Path, disk: &Arc<FaultDisk>, is_encrypted: bool, copy_delay: Duration) -> Self {
+    fn open(
+        dir: &Path,
+        disk: &Arc<FaultDisk>,
+        is_encrypted: bool,
+        compaction_delay: Duration,
+    ) -> Self {
         std::fs::create_dir_all(dir.join("blocks")).unwrap();
         let cipher = is_encrypted.then(|| Arc::new(Cipher::new(&[1; 32])));
         let log = LogOptions {
@@ -71,7 +76,7 @@ impl Stores {
         let blocks = BlockOptions {
             cache_bytes: 0,
             segment_bytes: 16 << 10,
-            copy_delay,
+            compaction_delay,
             disk: disk.clone(),
             work: Work::OnCall,
             fatal: Arc::new(|_| {}),
@@ -227,8 +232,8 @@ fn synced_blocks_survive_power_cuts() {
         let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(seed));
         let (mut durable, mut next) = (Vec::new(), 0);
         for round in 0..5 {
-            let copy_delay = if round == 2 { Duration::ZERO } else { NEVER };
-            let stores = Stores::open(dir.path(), &disk, seed % 2 == 0, copy_delay);
+            let compaction_delay = if round == 2 { Duration::ZERO } else { NEVER };
+            let stores = Stores::open(dir.path(), &disk, seed % 2 == 0, compaction_delay);
             durable.retain(|block| round != 2 || block % 2 == 0);
             stores
                 .blocks

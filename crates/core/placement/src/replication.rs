@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use levada_types::NodeId;
 
 /// The number of replicas of a partition. A cluster with fewer members has one replica on each.
-pub const COPIES: usize = 3;
+pub const REPLICATION_FACTOR: usize = 3;
 /// Maximum number of voters in the catalog's group. Five tolerate the loss of two, and more would make each entry wait
 /// for more disks.
 pub const CATALOG_VOTERS_MAX: usize = 5;
@@ -21,7 +21,7 @@ pub enum Vote {
         nodes: BTreeSet<NodeId>,
         /// The size of the replica set. It exceeds the size of `nodes` while the set includes a former member that has
         /// not been replaced yet.
-        copies: usize,
+        replica_count: usize,
     },
     /// The partition has no catalog row yet, and there are too many members for all to vote.
     Unsaid,

@@ -25,28 +25,28 @@ use crate::machine::Machine;
 use crate::proto;
 
 /// Set in the ID of a tombstone, and never in the ID of a partition.
-const MARK: u32 = 1 << 31;
+const TOMBSTONE_BIT: u32 = 1 << 31;
 /// The key of a tombstone's last entry. It reuses the purge marker's key, because this entry is no longer in the log
 /// either.
 const LAST: StateKey = StateKey::PURGED;
 
 /// Whether this ID in the log belongs to the tombstone of a removed replica.
-pub fn is_mark(partition: PartitionId) -> bool {
-    partition.0 & MARK != 0
+pub fn is_tombstone(partition: PartitionId) -> bool {
+    partition.0 & TOMBSTONE_BIT != 0
 }
 
-fn mark_of(partition: PartitionId, log: &Arc<LogStore>) -> GroupLog {
-    GroupLog::new(PartitionId(partition.0 | MARK), log.clone())
+fn tombstone_log(partition: PartitionId, log: &Arc<LogStore>) -> GroupLog {
+    GroupLog::new(PartitionId(partition.0 | TOMBSTONE_BIT), log.clone())
 }
 
 /// Whether the log holds a replica of the partition that has a vote or entries.
-pub(crate) fn has_copy(partition: PartitionId, log: &LogStore) -> bool {
+pub(crate) fn has_replica(partition: PartitionId, log: &LogStore) -> bool {
     log.state(partition, StateKey::VOTE).is_some() || log.bounds(partition).is_some()
 }
 
 /// Whether a replica of the partition was ever removed from this node.
-pub(crate) fn has_mark(partition: PartitionId, log: &LogStore) -> bool {
-    log.state(PartitionId(partition.0 | MARK), StateKey::VOTE)
+pub(crate) fn has_tombstone(partition: PartitionId, log: &LogStore) -> bool {
+    log.state(PartitionId(partition.0 | TOMBSTONE_BIT), StateKey::VOTE)
         .is_some()
 }
 
@@ -57,13 +57,13 @@ pub(crate) async fn restore_vote(
     log: &Arc<LogStore>,
     checkpoints: &CheckpointStore,
 ) -> io::Result<Option<LogId>> {
-    let mark = mark_of(partition, log);
-    let last: Option<proto::LogId> = mark.stored(LAST, "mark")?;
-    let vote: Option<proto::Vote> = mark.stored(StateKey::VOTE, "mark")?;
+    let tombstone = tombstone_log(partition, log);
+    let last: Option<proto::LogId> = tombstone.stored(LAST, "mark")?;
+    let vote: Option<proto::Vote> = tombstone.stored(StateKey::VOTE, "mark")?;
     let Some(vote) = vote else {
         return Ok(None);
     };
-    if !has_copy(partition, log) {
+    if !has_replica(partition, log) {
         // The process may have crashed before the removed replica's checkpoints were deleted.
         checkpoints.remove(partition).map_err(io::Error::other)?;
         let vote = vote.encode_to_vec().into();
@@ -77,22 +77,22 @@ pub(crate) async fn restore_vote(
 /// Whether the log reaches this entry.
 pub(crate) fn reaches(
     partition: PartitionId,
-    must_reach: LogId,
+    required_log_id: LogId,
     log: &Arc<LogStore>,
 ) -> io::Result<bool> {
-    Ok(GroupLog::new(partition, log.clone()).last()? >= Some(must_reach))
+    Ok(GroupLog::new(partition, log.clone()).last()? >= Some(required_log_id))
 }
 
 /// Waits until the log reaches this entry. Returns false if the replica stops first.
-pub(crate) async fn has_reached(
+pub(crate) async fn wait_until_reached(
     partition: PartitionId,
-    must_reach: LogId,
+    required_log_id: LogId,
     raft: &Raft<TypeConfig, Machine>,
     log: Arc<LogStore>,
 ) -> bool {
     let mut metrics = raft.data_metrics();
     loop {
-        match reaches(partition, must_reach, &log) {
+        match reaches(partition, required_log_id, &log) {
             Ok(true) => return true,
             Ok(false) => {}
             Err(error) => {
@@ -108,7 +108,7 @@ pub(crate) async fn has_reached(
 
 /// Deletes the data of a replica that has been shut down, and leaves a tombstone. `before` is the entry that the
 /// replica still had to reach before it could vote, if any.
-pub(crate) async fn give_away(
+pub(crate) async fn remove_replica(
     partition: PartitionId,
     before: Option<LogId>,
     log: &Arc<LogStore>,
@@ -117,12 +117,12 @@ pub(crate) async fn give_away(
 ) -> io::Result<()> {
     if let Some(vote) = log.state(partition, StateKey::VOTE) {
         let last = GroupLog::new(partition, log.clone()).last()?.max(before);
-        let mark = mark_of(partition, log);
+        let tombstone = tombstone_log(partition, log);
         if let Some(last) = last {
             let last = codec::log_id_to(&last).encode_to_vec();
-            mark.put(LAST, last.into()).await?;
+            tombstone.put(LAST, last.into()).await?;
         }
-        mark.put(StateKey::VOTE, vote).await?;
+        tombstone.put(StateKey::VOTE, vote).await?;
     }
     let (tx, rx) = oneshot::channel();
     let done = move |result| {
@@ -163,7 +163,7 @@ mod tests {
         let blocks = BlockStore::open(&dir.path().join("blocks"), BlockOptions::default()).unwrap();
         let checkpoints = CheckpointStore::open(&dir.path().join("checkpoints")).unwrap();
         assert_eq!(restore_vote(P, &log, &checkpoints).await.unwrap(), None);
-        assert!(!has_copy(P, &log));
+        assert!(!has_replica(P, &log));
         let vote = proto::Vote {
             term: 3,
             node: 2,
@@ -174,25 +174,25 @@ mod tests {
         group.put(StateKey::VOTE, bytes.clone()).await.unwrap();
         let purged = codec::log_id_to(&id(2, 40)).encode_to_vec();
         group.put(StateKey::PURGED, purged.into()).await.unwrap();
-        assert!(has_copy(P, &log));
+        assert!(has_replica(P, &log));
 
-        give_away(P, Some(id(1, 90)), &log, &blocks, &checkpoints)
+        remove_replica(P, Some(id(1, 90)), &log, &blocks, &checkpoints)
             .await
             .unwrap();
-        assert!(!has_copy(P, &log));
+        assert!(!has_replica(P, &log));
         drop(group);
         drop(log);
         let log = Arc::new(open("log").unwrap());
-        assert!(!has_copy(P, &log), "still removed after a restart");
-        assert!(log.partitions().iter().all(|p| is_mark(*p) || *p != P));
-        let must_reach = restore_vote(P, &log, &checkpoints).await.unwrap();
-        assert_eq!(must_reach, Some(id(2, 40)), "the later of the two");
+        assert!(!has_replica(P, &log), "still removed after a restart");
+        assert!(log.partitions().iter().all(|p| is_tombstone(*p) || *p != P));
+        let required_log_id = restore_vote(P, &log, &checkpoints).await.unwrap();
+        assert_eq!(required_log_id, Some(id(2, 40)), "the later of the two");
         assert_eq!(log.state(P, StateKey::VOTE), Some(bytes));
         // The replica is removed again before it has caught up.
-        give_away(P, must_reach, &log, &blocks, &checkpoints)
+        remove_replica(P, required_log_id, &log, &blocks, &checkpoints)
             .await
             .unwrap();
-        let must_reach = restore_vote(P, &log, &checkpoints).await.unwrap();
-        assert_eq!(must_reach, Some(id(2, 40)));
+        let required_log_id = restore_vote(P, &log, &checkpoints).await.unwrap();
+        assert_eq!(required_log_id, Some(id(2, 40)));
     }
 }

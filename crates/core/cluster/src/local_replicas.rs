@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use futures::future::BoxFuture;
-use levada_placement::COPIES;
+use levada_placement::REPLICATION_FACTOR;
 use levada_replica::Group;
 use levada_router::{PeerRequest, Route, Router, drive, method, proto, ship, watch_health};
 use levada_rpc::{Class, RemoteError};
@@ -27,41 +27,42 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the tasks of a newly opened replica.
-pub fn begin_copy(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
+pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
     let stop = router.stop().child_token();
     // With replica sets, this replica may be the target of a move, or may have been replaced while the node was down.
-    let may_be_stale = group.id() != PartitionId::CATALOG && router.members().count() > COPIES;
+    let may_be_stale =
+        group.id() != PartitionId::CATALOG && router.members().count() > REPLICATION_FACTOR;
     route.set_catching_up(may_be_stale);
-    route.begin_copy(group.clone(), stop.clone());
-    let (supervisor, copy) = (router.supervisor(), || {
+    route.attach_replica(group.clone(), stop.clone());
+    let (supervisor, task_input) = (router.supervisor(), || {
         (router.clone(), route.clone(), group.clone())
     });
     let spawn = |task: BoxFuture<'static, ()>| router.spawn_until(&stop, task);
-    spawn(
-        supervisor.run("partition-events", copy(), |(router, route, group)| {
-            drive(router, route, group)
-        }),
-    );
+    spawn(supervisor.run(
+        "partition-events",
+        task_input(),
+        |(router, route, group)| drive(router, route, group),
+    ));
     spawn(supervisor.run(
         "partition-configuration",
-        copy(),
+        task_input(),
         |(router, route, group)| follow_catalog(router, route, group),
     ));
     spawn(
-        supervisor.run("transfers", copy(), |(router, route, group)| {
+        supervisor.run("transfers", task_input(), |(router, route, group)| {
             ship(router, route, group)
         }),
     );
-    for index in 0..router.copy_tasks().len() {
-        spawn(
-            supervisor.run("partition-worker", copy(), move |(router, _, group)| {
-                router.copy_tasks()[index](router.clone(), group)
-            }),
-        );
+    for index in 0..router.replica_tasks().len() {
+        spawn(supervisor.run(
+            "partition-worker",
+            task_input(),
+            move |(router, _, group)| router.replica_tasks()[index](router.clone(), group),
+        ));
     }
     if may_be_stale {
         spawn(
-            supervisor.run("catch-up", copy(), |(router, route, group)| {
+            supervisor.run("catch-up", task_input(), |(router, route, group)| {
                 serve_when_current(router, route, group)
             }),
         );
@@ -80,7 +81,7 @@ async fn serve_when_current(router: Router, route: Arc<Route>, group: Arc<Group>
 }
 
 /// Runs until the node stops.
-pub async fn keep_copies(cluster: Cluster) {
+pub async fn reconcile_replicas(cluster: Cluster) {
     loop {
         let settled = reconcile(&cluster).await;
         let changed = cluster.state.placement_changed.notified();
@@ -119,7 +120,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
         settled &= match (router.is_assigned(partition), route.group()) {
             (Some(true), None) => open(router, &route).await,
             (Some(true), Some(group)) => initialize(router, &group).await,
-            (Some(false), Some(_)) => give_away(router, &route).await,
+            (Some(false), Some(_)) => remove_replica(router, &route).await,
             _ => true,
         };
     }
@@ -132,7 +133,7 @@ async fn open(router: &Router, route: &Arc<Route>) -> bool {
     match router.replicas().open(partition).await {
         Ok(group) => {
             tracing::info!(%partition, "opened a new replica on this node");
-            begin_copy(router, route, &group);
+            start_replica_tasks(router, route, &group);
             initialize(router, &group).await
         }
         Err(error) => {
@@ -156,7 +157,7 @@ async fn initialize(router: &Router, group: &Group) -> bool {
         return true;
     };
     let is_first = row.nodes.iter().min() == Some(&router.node().0);
-    if !is_first || router.replicas().was_given_away(partition) || group.is_initialized().await {
+    if !is_first || router.replicas().was_removed(partition) || group.is_initialized().await {
         return true;
     }
     let members = router.members().all();
@@ -173,7 +174,7 @@ async fn initialize(router: &Router, group: &Group) -> bool {
     }
 }
 
-async fn give_away(router: &Router, route: &Arc<Route>) -> bool {
+async fn remove_replica(router: &Router, route: &Arc<Route>) -> bool {
     let partition = route.partition();
     if !is_released(router, route).await {
         return false;
@@ -182,10 +183,10 @@ async fn give_away(router: &Router, route: &Arc<Route>) -> bool {
     if router.is_assigned(partition) != Some(false) {
         return false;
     }
-    route.end_copy();
+    route.detach_replica();
     // Polls that waited on the local replica must now wait on another one.
     router.waiters().wake_all();
-    match router.replicas().give_away(partition).await {
+    match router.replicas().remove_replica(partition).await {
         Ok(()) => {
             tracing::info!(%partition, "removed a replica that is no longer assigned to this node");
             true

@@ -297,7 +297,7 @@ pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8
     let headers: Vec<(String, &str)> = headers
         .map(|(name, value)| (name.to_ascii_lowercase(), value))
         .collect();
-    let kept: Vec<(&str, &str)> = headers
+    let signed_headers: Vec<(&str, &str)> = headers
         .iter()
         .map(|(name, value)| (name.as_str(), *value))
         .filter(|(name, _)| !["authorization", "x-amz-date", "content-length"].contains(name))
@@ -306,7 +306,7 @@ pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8
     let unsigned = sign::Signable {
         method: "POST",
         url: path,
-        headers: &kept,
+        headers: &signed_headers,
         body,
     };
     let made = sign::headers(&unsigned, "us-east-1", service, key)
@@ -314,7 +314,7 @@ pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8
     let length = body.len().to_string();
     let made = made.iter().map(|(name, value)| (*name, value.as_str()));
     let mut signed = format!("POST {path} HTTP/1.1\r\n").into_bytes();
-    for (name, value) in kept
+    for (name, value) in signed_headers
         .into_iter()
         .chain(made)
         .chain([("content-length", length.as_str())])

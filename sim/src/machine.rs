@@ -433,7 +433,7 @@ impl Machine {
     }
 
     /// Stores the whole log in one file, so that lost writes truncate only its tail and never leave a gap.
-    pub(crate) fn keep_one_log_file(&mut self) {
+    pub(crate) fn use_single_log_file(&mut self) {
         self.log_file_bytes = DISK_BYTES;
     }
 

@@ -157,7 +157,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         Some(Canary::LyingDisks) => world.machines.iter().for_each(|m| m.ignore_syncs()),
         Some(Canary::EarlyAnswers) => {
             let machines = world.machines.iter_mut();
-            machines.for_each(|m| m.keep_one_log_file());
+            machines.for_each(|m| m.use_single_log_file());
         }
         Some(Canary::StaleRead) => levada_worker::STALE_READ_CANARY.store(true, Ordering::Relaxed),
         Some(Canary::NoRelease) => levada_broker::NO_RELEASE_CANARY.store(true, Ordering::Relaxed),

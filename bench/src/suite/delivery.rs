@@ -82,7 +82,7 @@ impl Store {
         const ERROR_RESPONSE: &[u8] = b"HTTP/1.1 503 Away\r\nContent-Length: 0\r\n\r\n";
         let mut stream = BufReader::with_capacity(1 << 20, stream);
         // One buffer for all objects, so that the store is not the bottleneck.
-        let mut kept = Vec::new();
+        let mut content = Vec::new();
         loop {
             let mut head = Vec::new();
             while !head.ends_with(b"\r\n\r\n") {
@@ -96,8 +96,8 @@ impl Store {
             let length = length.unwrap_or(0);
             let mut body = (&mut stream).take(length);
             if self.objects.is_some() {
-                kept.clear();
-                body.read_to_end(&mut kept).await?;
+                content.clear();
+                body.read_to_end(&mut content).await?;
             } else {
                 tokio::io::copy_buf(&mut body, &mut tokio::io::sink()).await?;
             }
@@ -106,7 +106,7 @@ impl Store {
                 continue;
             }
             if let Some(objects) = &self.objects {
-                let taken = objects.take(key, &kept);
+                let taken = objects.take(key, &content);
                 taken.map_err(std::io::Error::other)?;
             }
             self.bytes.fetch_add(length, Ordering::Relaxed);

@@ -119,7 +119,7 @@ impl Camera {
     }
 
     /// Waits until a fragment is acknowledged as persisted.
-    async fn kept(&mut self) -> Result<(), String> {
+    async fn wait_for_persisted(&mut self) -> Result<(), String> {
         let mut line = String::new();
         while !line.contains("PERSISTED") {
             line.clear();
@@ -157,7 +157,7 @@ async fn film(
         }
         let sent = Instant::now();
         left.lock().await.push(sent);
-        camera.kept().await?;
+        camera.wait_for_persisted().await?;
         let us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
         took.lock().await.record(us).map_err(said)?;
         timecode_ms += FRAGMENT_SECS * 1_000;
@@ -196,9 +196,9 @@ async fn read_until(connection: &mut TcpStream, wanted: &[u8]) -> Result<(), Str
             return Ok(());
         }
         // Retain the tail, because the pattern may be split across reads.
-        let kept = filled.min(wanted.len());
-        buffer.copy_within(filled - kept..filled, 0);
-        filled = kept;
+        let retained = filled.min(wanted.len());
+        buffer.copy_within(filled - retained..filled, 0);
+        filled = retained;
     }
 }
 
@@ -283,11 +283,11 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
         let pieces = fragment(index * FRAGMENT_SECS * 1_000);
         camera.send(&pieces.concat()).await?;
         if index >= AHEAD {
-            camera.kept().await?;
+            camera.wait_for_persisted().await?;
         }
     }
     for _ in 0..AHEAD.min(fragments) {
-        camera.kept().await?;
+        camera.wait_for_persisted().await?;
     }
     let mb_per_s = bytes as f64 / 1e6 / since.elapsed().as_secs_f64();
     drop(camera);

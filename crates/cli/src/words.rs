@@ -39,8 +39,8 @@ pub(crate) fn printable(text: &str, chars_max: usize) -> String {
     let mut out = String::with_capacity(text.len().min(4 * chars_max));
     let mut chars = text.chars();
     for c in chars.by_ref().take(chars_max) {
-        let is_kept = matches!(c, '\n' | '\t') || !(c.is_control() || reorders(c));
-        if is_kept {
+        let is_safe = matches!(c, '\n' | '\t') || !(c.is_control() || reorders(c));
+        if is_safe {
             out.push(c);
         } else {
             out.extend(c.escape_unicode());

@@ -63,14 +63,14 @@ pub(super) fn open_stores(
         cipher: paths.cipher.clone(),
     };
     let blocks = BlockStore::open(&paths.blocks, blocks).map_err(|e| damaged(&e))?;
-    let mut kept = lock(checkpoints);
-    let checkpoints = match &*kept {
+    let mut cached = lock(checkpoints);
+    let checkpoints = match &*cached {
         Some(open) if !fresh => open.clone(),
         _ => {
-            *kept = None;
+            *cached = None;
             let opened = CheckpointStore::open(&paths.checkpoints).map_err(|e| damaged(&e))?;
             let encrypted = opened.with_cipher(paths.cipher.clone());
-            kept.insert(Arc::new(encrypted)).clone()
+            cached.insert(Arc::new(encrypted)).clone()
         }
     };
     Ok(Stores {

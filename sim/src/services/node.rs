@@ -79,7 +79,7 @@ impl Services {
                 senders: senders.clone(),
                 exit: ExitSettings {
                     has_platforms: false,
-                    keeps_copies: false,
+                    stores_copies: false,
                 },
             })),
         ];

@@ -154,7 +154,7 @@ impl Clients {
                         broker.put_records(&stream, vec![record]).await.ok()?.pop()
                     });
             acknowledged
-                .extend(matches!(put.await, Some(Some(Put::Kept { .. }))).then_some(number));
+                .extend(matches!(put.await, Some(Some(Put::Stored { .. }))).then_some(number));
             client.sleep(10..=100).await;
         }
         acknowledged

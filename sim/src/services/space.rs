@@ -31,7 +31,7 @@ pub(crate) const FAULTS: [Kind; 7] = [
 /// The name of a stream and a queue whose data is deleted completely.
 const DOOMED: &str = "doomed";
 /// A stream that stays, and a queue that loses every second message.
-const KEPT: &str = "kept";
+const RETAINED: &str = "kept";
 const BODY_BYTES: usize = 32 << 10;
 /// The volumes count as full once the nodes have reported that for this long.
 const FULL_MS: u64 = 8_000;
@@ -97,7 +97,7 @@ async fn put(client: &mut Client, stream: &str, number: u64) -> bool {
 
 /// Returns the number and the receipt handle of each message.
 async fn receive(client: &mut Client) -> Result<Vec<(u64, Value)>, Failure> {
-    let input = json!({"QueueUrl": queue_url(KEPT), "MaxNumberOfMessages": 10, "WaitTimeSeconds": 1, "VisibilityTimeout": 10});
+    let input = json!({"QueueUrl": queue_url(RETAINED), "MaxNumberOfMessages": 10, "WaitTimeSeconds": 1, "VisibilityTimeout": 10});
     let response = client.call(sqs("ReceiveMessage", input)).await;
     let messages = response["Messages"].as_array().into_iter().flatten();
     messages
@@ -114,13 +114,13 @@ struct Clients {
 impl Clients {
     async fn run(self) -> Result<(), Failure> {
         let mut client = Client::new(&self.shared, "space");
-        for name in [DOOMED, KEPT] {
+        for name in [DOOMED, RETAINED] {
             let input = json!({"StreamName": name, "ShardCount": 1});
             client.call(kinesis("CreateStream", input)).await;
             client.create_queue(name).await;
         }
         let ((), (records, messages)) = tokio::join!(self.faults(), self.fill(&mut client));
-        let (doomed, kept) = messages.into_iter().partition(|number| number % 2 == 0);
+        let (doomed, retained) = messages.into_iter().partition(|number| number % 2 == 0);
         let ((), deleted) = tokio::join!(self.faults(), delete_half(&mut client, doomed));
         deleted?;
         let deadline_ms = now_ms() + PHASE_MS_MAX;
@@ -131,7 +131,7 @@ impl Clients {
             ensure(now_ms() < deadline_ms, promise, self.full_nodes().await)?;
             client.sleep(200..=400).await;
         }
-        check_remaining(&mut client, records, kept).await
+        check_remaining(&mut client, records, retained).await
     }
 
     async fn faults(&self) {
@@ -158,7 +158,7 @@ impl Clients {
         nodes
     }
 
-    /// Returns the acknowledged records and messages of [`KEPT`].
+    /// Returns the acknowledged records and messages of [`RETAINED`].
     async fn fill(&self, client: &mut Client) -> (BTreeSet<u64>, BTreeSet<u64>) {
         let (mut records, mut messages) = (BTreeSet::new(), BTreeSet::new());
         let mut had_space_ms = now_ms();
@@ -172,10 +172,10 @@ impl Clients {
             // Alternating runs, so that streams fill whole log files and are linked.
             if number / 24 % 2 == 0 {
                 put(client, DOOMED, number).await;
-                records.extend(put(client, KEPT, number).await.then_some(number));
+                records.extend(put(client, RETAINED, number).await.then_some(number));
             } else {
                 send(client, DOOMED, number).await;
-                messages.extend(send(client, KEPT, number).await.then_some(number));
+                messages.extend(send(client, RETAINED, number).await.then_some(number));
             }
             let is_full = had_space_ms + 1_000 < now_ms();
             client
@@ -205,7 +205,7 @@ async fn delete_half(client: &mut Client, mut messages: BTreeSet<u64>) -> Result
     while !messages.is_empty() {
         for (number, handle) in receive(client).await? {
             if number % 2 == 0 {
-                let input = json!({"QueueUrl": queue_url(KEPT), "ReceiptHandle": handle});
+                let input = json!({"QueueUrl": queue_url(RETAINED), "ReceiptHandle": handle});
                 client.call(sqs("DeleteMessage", input)).await;
                 messages.remove(&number);
             }
@@ -219,7 +219,7 @@ async fn check_remaining(
     mut records: BTreeSet<u64>,
     mut messages: BTreeSet<u64>,
 ) -> Result<(), Failure> {
-    let start = json!({"StreamName": KEPT, "ShardId": "shardId-000000000000", "ShardIteratorType": "TRIM_HORIZON"});
+    let start = json!({"StreamName": RETAINED, "ShardId": "shardId-000000000000", "ShardIteratorType": "TRIM_HORIZON"});
     let mut iterator =
         client.call(kinesis("GetShardIterator", start)).await["ShardIterator"].take();
     let deadline_ms = now_ms() + PHASE_MS_MAX;

@@ -90,15 +90,15 @@ fn judge(listed: &[(String, usize)], files: &[(String, usize)]) -> Vec<String> {
 }
 
 fn lowered(listed: &[(String, usize)], files: &[(String, usize)]) -> Vec<(String, usize)> {
-    let mut kept = Vec::new();
+    let mut retained = Vec::new();
     for (path, limit) in listed {
         if let Some((_, lines)) = files.iter().find(|(present, _)| present == path)
             && *lines > LINES_MAX
         {
-            kept.push((path.clone(), *lines.min(limit)));
+            retained.push((path.clone(), *lines.min(limit)));
         }
     }
-    kept
+    retained
 }
 
 #[cfg(test)]

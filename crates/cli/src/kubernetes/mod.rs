@@ -107,7 +107,7 @@ pub(crate) async fn run(mut command: Command) -> Result<(), Error> {
             let mut terminate = signal(SignalKind::terminate())?;
             let mut interrupt = signal(SignalKind::interrupt())?;
             tokio::select! {
-                never = keep_members(&pod) => never,
+                never = reconcile_members(&pod) => never,
                 _ = terminate.recv() => Ok(()),
                 _ = interrupt.recv() => Ok(()),
             }
@@ -163,7 +163,7 @@ impl Pod {
 
 /// Reconciles periodically. Fails if the API server is unusable at startup, which makes the pod unready and stops a rollout.
 /// Later errors are only logged: an API server outage must not remove every pod from the Service.
-async fn keep_members(pod: &Pod) -> Result<(), Error> {
+async fn reconcile_members(pod: &Pod) -> Result<(), Error> {
     let names = pod.names()?;
     if Api::is_in_pod() {
         pod.replicas_with_retries(&names).await?;

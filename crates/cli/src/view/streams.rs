@@ -235,7 +235,7 @@ fn page(document: &StreamDetails) -> String {
         "created {made}; records are retained for {} h",
         document.stream.retention_hours
     );
-    let kept: Option<u64> = document.shards.iter().map(|shard| shard.records).sum();
+    let retained: Option<u64> = document.shards.iter().map(|shard| shard.records).sum();
     let bytes: Option<u64> = document
         .shards
         .iter()
@@ -245,7 +245,7 @@ fn page(document: &StreamDetails) -> String {
     let _ = writeln!(
         out,
         "{} records, about {}",
-        kept.map_or_else(unknown, |kept| kept.to_string()),
+        retained.map_or_else(unknown, |retained| retained.to_string()),
         bytes.map_or_else(unknown, bytes_in_words)
     );
     let consumers = document.consumers.iter().map(|consumer| {

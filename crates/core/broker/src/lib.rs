@@ -70,11 +70,11 @@ pub use state::usage::StoredBytes;
 pub use state::{ArrivalObserver, State};
 pub use streams::{
     Letters, Put, Resharding, ShardEnds, ShardRead, StreamCounts, StreamQueue, StreamReceipt,
-    StreamRecord, StreamWatch, keep_streams,
+    StreamRecord, StreamWatch, run_stream_reconciler,
 };
 pub use tables::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 pub use tiering::{TIERING_TASK, TieringStatus, run_tiering, scrub_tiered};
 pub use topics::{
     Destination, FanOutPage, Outgoing, PendingFanOut, PublishError, ReplayWatch, Subscribed,
-    keep_topics,
+    run_topic_reconciler,
 };

@@ -26,7 +26,7 @@ const ASK_EVERY: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the process ends.
-pub async fn keep_formats(cluster: Cluster) {
+pub async fn upgrade_formats(cluster: Cluster) {
     let router = cluster.router.clone();
     let (mut known_since, mut asked) = (None, None::<Instant>);
     loop {

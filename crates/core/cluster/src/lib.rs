@@ -41,7 +41,7 @@ pub use bootstrap::Bootstrap;
 pub use clocks::compare_clocks;
 pub use cluster::{Cluster, ReadMemoryWaits, ReadTimeZones, State};
 pub use disk_watch::watch_disk;
-pub use formats::keep_formats;
+pub use formats::upgrade_formats;
 pub use founding::{Own, settle};
 pub use health::RepairStatus;
 pub use inspect::{Finding, IN_CLEAR, Severity, inspect, judge_space};

@@ -129,7 +129,7 @@ impl Shard {
         self.begin_second(at);
         let mut positions = Vec::with_capacity(records.len());
         let first = self.log.next_position();
-        let mut kept = 0;
+        let mut stored = 0;
         for new in records {
             let bytes = (new.data.len() + new.partition_key.len()) as u64;
             if !self.takes(bytes) {
@@ -148,9 +148,9 @@ impl Shard {
                 ..Record::default()
             };
             positions.push(self.log.append(record, at, effects));
-            kept += 1;
+            stored += 1;
         }
-        effects.add_wake(QueueId(self.config.log), kept);
+        effects.add_wake(QueueId(self.config.log), stored);
         for queue in self.queues.values_mut() {
             queue.arrived(first, self.log.next_position(), effects);
         }

@@ -12,13 +12,13 @@ mod delayed;
 mod hidden;
 #[cfg(test)]
 mod invariants;
-mod kept;
 mod ready;
 mod resolve;
 mod returned;
 #[cfg(test)]
 mod rig;
 mod rows;
+mod send_times;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -39,7 +39,7 @@ use crate::proto::{
 use crate::transfer::spread_of_position;
 use crate::view::{Counts, Waiting};
 use delayed::Delayed;
-use kept::KeptTimes;
+use send_times::OriginalSendTimes;
 
 pub(crate) use ready::Ranges;
 use ready::{Picked, ReceiveHistory};
@@ -69,7 +69,7 @@ pub(crate) struct StandardQueue {
     timers: BTreeSet<(Timestamp, u64)>,
     delayed: Delayed,
     /// The original send times of dead letters, which determine their expiry.
-    kept: KeptTimes,
+    send_times: OriginalSendTimes,
 }
 
 impl StandardQueue {
@@ -116,8 +116,8 @@ impl StandardQueue {
         let position = context.log.append(record, context.at, context.effects);
         self.tenants.add(tenant, position, position + 1);
         if quantum_of(sent_at) < quantum_of(context.at) {
-            self.kept.trim(context.log.first_live_from());
-            self.kept.push(quantum_of(sent_at), position, tenant);
+            self.send_times.trim(context.log.first_live_from());
+            self.send_times.push(quantum_of(sent_at), position, tenant);
         }
         context.wake(1);
     }
@@ -291,12 +291,12 @@ impl StandardQueue {
             let from = context.log.expire_through(through, context.effects);
             self.forget_through(context, through, from);
         }
-        while let Some(run) = self.kept.pop_expired(context.at, retention_ms) {
+        while let Some(run) = self.send_times.pop_expired(context.at, retention_ms) {
             for position in run.first..run.end {
                 self.forget(context, position, run.tenant);
             }
         }
-        self.kept.trim(context.log.first_live_from());
+        self.send_times.trim(context.log.first_live_from());
         let expired = before.saturating_sub(total(self.counts()));
         context.effects.add_expired(context.queue, expired);
     }
@@ -369,7 +369,7 @@ impl StandardQueue {
         let retention_ms = config.retention_ms;
         let expiry = [
             log.next_expiry(retention_ms),
-            self.kept.next_expiry(retention_ms),
+            self.send_times.next_expiry(retention_ms),
         ];
         [claim, self.delayed.next_due()]
             .into_iter()

@@ -188,7 +188,7 @@ impl Topic {
     /// Appends each variant that a destination or the archive needs, and an outbox item for each destination.
     fn append(&mut self, at: Timestamp, mut message: PublishedMessage, out: &mut Out<'_>) {
         message.destinations.retain(|to| !self.leaves_to_replay(to));
-        let mut is_kept = false;
+        let mut is_stored = false;
         let number = self.log.next_position();
         for (variant, payload) in (0..).zip(message.variants) {
             let is_original = variant == 0;
@@ -200,7 +200,7 @@ impl Topic {
             if destinations.peek().is_none() && !(is_original && self.archives()) {
                 continue;
             }
-            is_kept = true;
+            is_stored = true;
             let record = Record {
                 sent_at: at.as_millis(),
                 message_id: message.message_id.clone(),
@@ -217,7 +217,7 @@ impl Topic {
                 send_out(&mut self.log, position, to, is_original, out);
             }
         }
-        if !is_kept {
+        if !is_stored {
             self.log.skip(out.effects);
         }
     }

@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use levada_broker::{
-    TIERING_TASK, keep_streams, keep_topics, run_tiering, scrub_disk, scrub_tiered,
+    TIERING_TASK, run_stream_reconciler, run_tiering, run_topic_reconciler, scrub_disk,
+    scrub_tiered,
 };
 use levada_cluster::{
-    Cluster, Membership, Own, balance_leaders, compare_clocks, keep_formats, reconcile_replicas,
-    see_changes_through, settle, start_replica_tasks, store_timelines, watch_disk, watch_members,
-    watch_standing,
+    Cluster, Membership, Own, balance_leaders, compare_clocks, reconcile_replicas,
+    see_changes_through, settle, start_replica_tasks, store_timelines, upgrade_formats, watch_disk,
+    watch_members, watch_standing,
 };
 use levada_replica::{Blocking, Group};
 use levada_router::{
@@ -85,13 +86,13 @@ pub(crate) fn start(
         catch_up(router, caught_up.clone(), repair)
     });
     router.supervise("membership-changes", &cluster, see_changes_through);
-    router.supervise("formats", &cluster, keep_formats);
+    router.supervise("formats", &cluster, upgrade_formats);
     router.supervise("streams", &broker, move |broker| {
-        keep_streams(broker, window)
+        run_stream_reconciler(broker, window)
     });
     router.supervise(TIERING_TASK, &broker, run_tiering);
     start_scrubbers(options, node);
-    router.supervise("topics", &broker, keep_topics);
+    router.supervise("topics", &broker, run_topic_reconciler);
     let configured = options.members.clone();
     router.supervise("removal", &member, move |(cluster, bootstrap, _)| {
         watch_standing(cluster, bootstrap, configured.clone())

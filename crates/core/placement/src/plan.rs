@@ -231,8 +231,8 @@ impl Plan {
             if !found.voters.is_subset(&self.members) {
                 lost.insert(*partition);
             }
-            let kept = found.voters.intersection(&self.members);
-            now.insert(*partition, kept.copied().collect());
+            let retained = found.voters.intersection(&self.members);
+            now.insert(*partition, retained.copied().collect());
         }
         let planned = self.planned(&now);
         for (partition, _) in self.rows.iter().filter(|(_, row)| row.is_none()) {

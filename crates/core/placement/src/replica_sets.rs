@@ -86,10 +86,10 @@ pub fn plan_leaders(
     // Represented as one-node sets, so that `even_out_with` can balance them.
     let mut leaders: Sets = BTreeMap::new();
     for partition in sets.keys() {
-        let kept = current.get(partition).filter(|n| allowed(partition, n));
-        if let Some(kept) = kept {
-            *counts.entry(*kept).or_default() += 1;
-            leaders.insert(*partition, BTreeSet::from([*kept]));
+        let retained = current.get(partition).filter(|n| allowed(partition, n));
+        if let Some(retained) = retained {
+            *counts.entry(*retained).or_default() += 1;
+            leaders.insert(*partition, BTreeSet::from([*retained]));
         }
     }
     for (partition, set) in sets {

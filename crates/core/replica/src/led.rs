@@ -437,8 +437,8 @@ impl Leader {
         match self.below(20) {
             0 => {
                 // Another leader is elected, which has all committed entries.
-                let kept = self.committed + self.below(self.last() - self.committed + 1);
-                self.log.truncate(kept as usize + 1);
+                let retained = self.committed + self.below(self.last() - self.committed + 1);
+                self.log.truncate(retained as usize + 1);
                 self.term += 1;
                 self.write(1);
             }

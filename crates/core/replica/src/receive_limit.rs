@@ -107,7 +107,7 @@ impl ReceiveLimit {
         if is_moving {
             self.delay_move(bytes).await;
         } else {
-            self.resync.keep(bytes).await;
+            self.resync.acquire(bytes).await;
         }
     }
 
@@ -174,7 +174,7 @@ impl ReceiveLimit {
     async fn delay_move(&self, bytes: usize) {
         if let Some(moves) = self.moves.get() {
             // After a timeout the bytes remain counted, and delay the next messages.
-            let _ = tokio::time::timeout(DELAY_MAX, moves.keep(bytes)).await;
+            let _ = tokio::time::timeout(DELAY_MAX, moves.acquire(bytes)).await;
         }
     }
 

@@ -24,7 +24,7 @@ impl Throttle {
     }
 
     /// Counts `bytes` against the limit, and waits until the rate allows them.
-    pub(crate) async fn keep(&self, bytes: usize) {
+    pub(crate) async fn acquire(&self, bytes: usize) {
         let cost = Duration::from_secs_f64(bytes as f64 / self.bytes_per_s as f64);
         let until = {
             let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
@@ -46,7 +46,7 @@ mod tests {
         let began = Instant::now();
         let turns = (0..20).map(|_| async {
             for _ in 0..10 {
-                throttle.keep(1_000).await;
+                throttle.acquire(1_000).await;
             }
         });
         futures::future::join_all(turns).await;
@@ -63,7 +63,7 @@ mod tests {
         let throttle = Throttle::new(100_000);
         tokio::time::sleep(Duration::from_secs(60)).await;
         let began = Instant::now();
-        throttle.keep(100_000).await;
+        throttle.acquire(100_000).await;
         assert!(
             began.elapsed() >= Duration::from_secs(1) - CATCH_UP,
             "{:?}",

@@ -25,10 +25,10 @@ async fn run((router, route): (Router, Arc<Route>)) {
     let is_alive = |leader| {
         router.is_healthy(leader) && router.has_majority(&router.voters_of(route.partition()))
     };
-    keep(&route.location, &route.recheck, is_alive, &route.healthy).await;
+    track_health(&route.location, &route.recheck, is_alive, &route.healthy).await;
 }
 
-async fn keep(
+async fn track_health(
     location: &Location,
     recheck: &Notify,
     is_alive: impl Fn(Option<NodeId>) -> bool,
@@ -59,7 +59,7 @@ mod tests {
         let (location, recheck) = (Location::new(PartitionId(1), None), Notify::new());
         let (healthy, is_up) = (watch::Sender::new(false), AtomicBool::new(true));
         let is_alive = |leader: Option<NodeId>| leader.is_some() && is_up.load(Ordering::Relaxed);
-        let keeping = keep(&location, &recheck, is_alive, &healthy);
+        let tracking = track_health(&location, &recheck, is_alive, &healthy);
         let story = async {
             let mut seen = healthy.subscribe();
             let leader = NodeId(1);
@@ -78,7 +78,7 @@ mod tests {
             seen.wait_for(|healthy| !healthy).await.unwrap();
         };
         tokio::select! {
-            () = keeping => unreachable!("the task never returns"),
+            () = tracking => unreachable!("the task never returns"),
             () = story => {}
         }
     }

@@ -10,13 +10,13 @@
 //! Invariants: every queue is bounded in frames and in bytes (`limits`); a broken link immediately fails all its calls
 //! and streams; the frame reader never waits for a stream's consumer, so one stream cannot block another.
 
+mod connection_manager;
 mod connections;
 mod dial;
 mod error;
 mod handler;
 mod handshake;
 mod identity;
-mod keeper;
 pub mod limits;
 mod link;
 mod live;

@@ -12,9 +12,9 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
+use crate::connection_manager::ConnectionManager;
 use crate::error::CallError;
 use crate::identity::{Class, Identity};
-use crate::keeper::Keeper;
 use crate::limits::{BODY_BYTES_MAX, DUPLICATE_WARNING_INTERVAL, RELAYS_MAX};
 use crate::link::{Link, NoStream, frame};
 use crate::live::{PeerState, Status};
@@ -102,12 +102,12 @@ impl Peers {
             return peer.clone();
         }
         let peer = Peer {
-            kept: Arc::new(Kept {
+            inner: Arc::new(PeerInner {
                 status: Arc::new(Status::new(address, Arc::clone(self.roster()))),
                 options: self.pool.options.clone(),
                 peers: WeakPeers(Arc::downgrade(&self.pool)),
                 redial: Arc::default(),
-                keeper: OnceLock::new(),
+                manager: OnceLock::new(),
             }),
         };
         peers.insert(address.to_owned(), peer.clone());
@@ -118,8 +118,8 @@ impl Peers {
     /// report the peer as unreachable.
     pub fn forget(&self, address: &str) {
         let peer = self.lock().remove(address);
-        if let Some(keeper) = peer.as_ref().and_then(|peer| peer.kept.keeper.get()) {
-            keeper.abort();
+        if let Some(manager) = peer.as_ref().and_then(|peer| peer.inner.manager.get()) {
+            manager.abort();
         }
     }
 
@@ -143,7 +143,7 @@ impl Peers {
     /// The members to which this node has a working connection.
     pub(crate) fn accepted_by(&self) -> Vec<u64> {
         let members = self.members().into_iter();
-        let up = members.filter(|(_, peer)| peer.kept.status.is(PeerState::Up));
+        let up = members.filter(|(_, peer)| peer.inner.status.is(PeerState::Up));
         up.map(|(node, _)| node.0).collect()
     }
 
@@ -151,7 +151,7 @@ impl Peers {
     pub(crate) fn direct_members(&self) -> Vec<Peer> {
         let members = self.members().into_iter().map(|(_, peer)| peer);
         let is_direct =
-            |peer: &Peer| peer.kept.status.is(PeerState::Up) && peer.relayed_for().is_none();
+            |peer: &Peer| peer.inner.status.is(PeerState::Up) && peer.relayed_for().is_none();
         members.filter(is_direct).collect()
     }
 
@@ -187,22 +187,22 @@ impl Peers {
 /// A handle to one peer. Clones share the connection, which closes when the pool and all clones are dropped.
 #[derive(Clone)]
 pub struct Peer {
-    kept: Arc<Kept>,
+    inner: Arc<PeerInner>,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct PeerInner {
     status: Arc<Status>,
     options: PeerOptions,
     peers: WeakPeers,
     redial: Arc<Notify>,
-    keeper: OnceLock<AbortHandle>,
+    manager: OnceLock<AbortHandle>,
 }
 
-impl Drop for Kept {
+impl Drop for PeerInner {
     fn drop(&mut self) {
-        if let Some(keeper) = self.keeper.get() {
-            keeper.abort();
+        if let Some(manager) = self.manager.get() {
+            manager.abort();
         }
     }
 }
@@ -210,12 +210,12 @@ impl Drop for Kept {
 impl Peer {
     /// The address that is dialled.
     pub fn address(&self) -> &str {
-        &self.kept.status.address
+        &self.inner.status.address
     }
 
     /// How long the connection has been relayed through another member, or `None` if it is not relayed.
     pub fn relayed_for(&self) -> Option<Duration> {
-        let since = self.kept.status.current(|current| current.relayed_since);
+        let since = self.inner.status.current(|current| current.relayed_since);
         since.flatten().map(|since| since.elapsed())
     }
 
@@ -231,20 +231,20 @@ impl Peer {
     }
 
     pub(crate) fn rejection(&self) -> Option<(Remote, Verdict)> {
-        *self.kept.status.rejection.borrow()
+        *self.inner.status.rejection.borrow()
     }
 
     /// The run that currently responds at this address.
     pub(crate) fn connected_to(&self) -> Option<Remote> {
-        let status = &self.kept.status;
+        let status = &self.inner.status;
         let remote = status.current(|current| current.remote).flatten();
         remote.filter(|_| status.is(PeerState::Up))
     }
 
     /// Dials without the usual delay, unless the connection works.
     pub(crate) fn redial(&self) {
-        self.keep();
-        self.kept.redial.notify_one();
+        self.start_manager();
+        self.inner.redial.notify_one();
     }
 
     /// Sends one call and waits for the response. Dropping the future cancels the call on the peer. The response is a
@@ -306,7 +306,7 @@ impl Peer {
         method: u32,
         partition: u32,
     ) -> Result<(StreamSender, StreamReceiver), CallError> {
-        let deadline = Instant::now() + self.kept.options.dial_timeout;
+        let deadline = Instant::now() + self.inner.options.dial_timeout;
         let link = self.link(class, deadline).await?;
         let room = room(&link, class, 0, deadline).await?;
         let call = link.next_call();
@@ -327,30 +327,30 @@ impl Peer {
 
     /// Subscribes to the peer's state. Starts dialling the peer if it has not been used yet.
     pub fn state(&self) -> watch::Receiver<PeerState> {
-        self.keep();
-        self.kept.status.state.subscribe()
+        self.start_manager();
+        self.inner.status.state.subscribe()
     }
 
-    fn keep(&self) {
-        self.kept.keeper.get_or_init(|| {
-            let keeper = Keeper {
-                status: Arc::clone(&self.kept.status),
-                options: self.kept.options.clone(),
-                peers: self.kept.peers.clone(),
-                redial: Arc::clone(&self.kept.redial),
+    fn start_manager(&self) {
+        self.inner.manager.get_or_init(|| {
+            let manager = ConnectionManager {
+                status: Arc::clone(&self.inner.status),
+                options: self.inner.options.clone(),
+                peers: self.inner.peers.clone(),
+                redial: Arc::clone(&self.inner.redial),
             };
-            tokio::spawn(keeper.run()).abort_handle()
+            tokio::spawn(manager.run()).abort_handle()
         });
     }
 
     /// Returns the link of a class. Waits only for the first dial.
     async fn link(&self, class: Class, deadline: Instant) -> Result<Arc<Link>, CallError> {
-        let status = &self.kept.status;
+        let status = &self.inner.status;
         let link = || status.current(|current| Arc::clone(&current.links[class.index()]));
         if let Some(link) = link() {
             return Ok(link);
         }
-        self.keep();
+        self.start_manager();
         if !status.dialled.load(Ordering::Acquire) {
             let mut state = status.state.subscribe();
             let dialled = state.wait_for(|state| *state != PeerState::Connecting);
@@ -365,7 +365,7 @@ impl fmt::Debug for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Peer")
             .field("address", &self.address())
-            .field("state", &*self.kept.status.state.borrow())
+            .field("state", &*self.inner.status.state.borrow())
             .finish()
     }
 }

@@ -19,7 +19,7 @@ use crate::private;
 const UNDER_WAY: &str = "set-aside";
 const DONE: &str = "damaged-";
 /// Maximum number of `damaged-N` subdirectories. The operator must delete them.
-const KEPT_MAX: u32 = 100;
+const DAMAGED_DIRS_MAX: u32 = 100;
 
 /// Whether an entry of a data directory is `set-aside` or `damaged-N`.
 pub(crate) fn is_aside(name: &OsStr) -> bool {
@@ -94,13 +94,13 @@ fn names(dir: &Path, stays: &dyn Fn(&OsStr) -> bool) -> io::Result<Vec<OsString>
 }
 
 fn free_name(dir: &Path) -> io::Result<PathBuf> {
-    for n in 1..=KEPT_MAX {
+    for n in 1..=DAMAGED_DIRS_MAX {
         let path = dir.join(format!("{DONE}{n}"));
         if !path.try_exists()? {
             return Ok(path);
         }
     }
     Err(io::Error::other(format!(
-        "the data directory already contains {KEPT_MAX} damaged-* directories from earlier recoveries; delete those you no longer need"
+        "the data directory already contains {DAMAGED_DIRS_MAX} damaged-* directories from earlier recoveries; delete those you no longer need"
     )))
 }

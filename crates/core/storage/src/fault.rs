@@ -273,8 +273,8 @@ impl State {
             return Ok(());
         };
         let sectors = (torn.new.len() as u64).div_ceil(SECTOR_BYTES);
-        let kept = (self.below(sectors + 1) * SECTOR_BYTES).min(torn.new.len() as u64);
-        file.write_at(&torn.new[..kept as usize], torn.offset)
+        let retained = (self.below(sectors + 1) * SECTOR_BYTES).min(torn.new.len() as u64);
+        file.write_at(&torn.new[..retained as usize], torn.offset)
     }
 
     /// Restores each sector, and the file length, to an independently chosen version.
@@ -284,10 +284,12 @@ impl State {
             0 => file.size()?,
             n => changes[n as usize - 1].new_len,
         };
-        let mut kept = BTreeMap::new();
+        let mut retained = BTreeMap::new();
         for (n, change) in changes.iter().enumerate() {
             for (at, sector) in change.sectors() {
-                let version = *kept.entry(sector).or_insert_with(|| self.below(versions));
+                let version = *retained
+                    .entry(sector)
+                    .or_insert_with(|| self.below(versions));
                 if (n as u64) < version {
                     let offset = change.offset + at.start as u64;
                     file.write_at(&change.new[at], offset)?;

@@ -61,24 +61,24 @@ const UNGIVEN: &str = "ungiven";
 
 /// Returns the effective mode, and the value to store in the catalog if it must change.
 fn judge(
-    kept: Option<&Mode>,
+    stored: Option<&Mode>,
     setting: ModeSetting,
     is_blank: bool,
     held: Option<AuthMode>,
 ) -> (AuthMode, Option<&'static str>) {
-    if let Some(given) = kept.and_then(Mode::given) {
+    if let Some(given) = stored.and_then(Mode::given) {
         return (given, None);
     }
     let mode = match (setting.said, setting.is_reachable) {
         (Some(said), _) => said,
         (None, false) => {
-            let is_new = kept.is_none() && is_blank;
+            let is_new = stored.is_none() && is_blank;
             return (AuthMode::Open, is_new.then_some(UNGIVEN));
         }
         (None, true) => match held {
             // A cluster retains the mode that it used during its upgrade.
             Some(held) => held,
-            None if kept.is_some() || is_blank => AuthMode::Enforce,
+            None if stored.is_some() || is_blank => AuthMode::Enforce,
             None => AuthMode::Report,
         },
     };
@@ -173,7 +173,7 @@ impl Identity {
 
     /// The mode that is stored in the catalog, if one was set.
     pub fn mode_of_cluster(&self) -> Option<AuthMode> {
-        self.kept().mode
+        self.cache().mode
     }
 
     /// Sets the auth mode of the whole cluster.
@@ -204,12 +204,12 @@ mod tests {
         is_reachable: bool,
         is_blank: bool,
     ) -> (AuthMode, Option<&'static str>) {
-        let kept = word.map(|word| Mode {
+        let stored = word.map(|word| Mode {
             mode: word.to_owned(),
             since_ms: 0,
         });
         judge(
-            kept.as_ref(),
+            stored.as_ref(),
             ModeSetting { said, is_reachable },
             is_blank,
             None,

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::cluster_mode::Mode;
 use crate::error::{IdentityError, Kind};
 use crate::lease::{self, Lease};
-use crate::limits::{CHANGE_ATTEMPTS_MAX, PRINCIPALS_KEPT_BYTES_MAX, PRINCIPALS_KEPT_MAX};
+use crate::limits::{CACHED_PRINCIPALS_BYTES_MAX, CACHED_PRINCIPALS_MAX, CHANGE_ATTEMPTS_MAX};
 use crate::mode::{AuthMode, ModeSetting};
 use crate::principal::{Actor, Principal};
 use crate::resolved_roles::ResolvedRole;
@@ -53,7 +53,7 @@ pub struct Identity {
     /// The mode that this node determined at startup. A mode that was stored since takes precedence.
     pub(crate) settled: SetOnce<AuthMode>,
     root: Option<(String, Arc<Principal>)>,
-    kept: RwLock<Kept>,
+    cache: RwLock<Cache>,
     /// When the last successful catch-up with the leader started.
     looked: Mutex<Option<Instant>>,
     lease: Lease,
@@ -61,7 +61,7 @@ pub struct Identity {
 
 /// Data that is cached from the catalog.
 #[derive(Default)]
-pub(crate) struct Kept {
+pub(crate) struct Cache {
     /// The catalog's generation when the cache was last validated.
     generation: u64,
     /// The version of the catalog values that the cache was built from.
@@ -74,11 +74,11 @@ pub(crate) struct Kept {
     principal_bytes: usize,
 }
 
-impl Kept {
+impl Cache {
     /// Counts a new entry, and empties the caches first if they are full.
     fn reserve(&mut self, bytes: usize) {
-        if self.principals.len() + self.roles.len() >= PRINCIPALS_KEPT_MAX
-            || self.principal_bytes >= PRINCIPALS_KEPT_BYTES_MAX
+        if self.principals.len() + self.roles.len() >= CACHED_PRINCIPALS_MAX
+            || self.principal_bytes >= CACHED_PRINCIPALS_BYTES_MAX
         {
             self.principals.clear();
             self.roles.clear();
@@ -124,7 +124,7 @@ impl Identity {
             setting,
             settled: SetOnce::new(),
             root: root.map(principal),
-            kept: RwLock::default(),
+            cache: RwLock::default(),
             looked: Mutex::default(),
             lease: Lease::new(),
         }
@@ -157,13 +157,13 @@ impl Identity {
             return Some(root.clone());
         }
         let version = {
-            let kept = self.kept();
-            if let Some(found) = kept.principals.get(access_key)
+            let cache = self.cache();
+            if let Some(found) = cache.principals.get(access_key)
                 && found.token.as_deref() == token
             {
                 return Some(found.clone());
             }
-            kept.version
+            cache.version
         };
         let values = CatalogValues(&self.broker);
         let transaction = Transaction::new(&values, AccountId::DEFAULT, now_ms);
@@ -183,10 +183,12 @@ impl Identity {
             access_key: access_key.to_owned(),
             ..found?
         });
-        let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
-        if kept.version == version {
-            kept.reserve(found.memory_bytes());
-            kept.principals.insert(access_key.to_owned(), found.clone());
+        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+        if cache.version == version {
+            cache.reserve(found.memory_bytes());
+            cache
+                .principals
+                .insert(access_key.to_owned(), found.clone());
         }
         Some(found)
     }
@@ -195,17 +197,17 @@ impl Identity {
     pub fn resolve_role(&self, account: AccountId, name: &str) -> Arc<ResolvedRole> {
         let key = (account, name.to_owned());
         let version = {
-            let kept = self.kept();
-            if let Some(role) = kept.roles.get(&key) {
+            let cache = self.cache();
+            if let Some(role) = cache.roles.get(&key) {
                 return Arc::clone(role);
             }
-            kept.version
+            cache.version
         };
         let role = Arc::new(self.read_here(account, 0, |account| account.resolve_role(name)));
-        let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
-        if kept.version == version {
-            kept.reserve(name.len() + role.memory_bytes());
-            kept.roles.insert(key, Arc::clone(&role));
+        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+        if cache.version == version {
+            cache.reserve(name.len() + role.memory_bytes());
+            cache.roles.insert(key, Arc::clone(&role));
         }
         role
     }
@@ -218,39 +220,39 @@ impl Identity {
 
     /// The keys that sign receipt handles and tokens. `None` until the cluster has a secret.
     pub fn marks(&self) -> Option<Arc<Marks>> {
-        self.kept().marks.clone()
+        self.cache().marks.clone()
     }
 
     /// The cache, which is rebuilt if a catalog value has changed.
-    pub(crate) fn kept(&self) -> RwLockReadGuard<'_, Kept> {
-        let read = || self.kept.read().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn cache(&self) -> RwLockReadGuard<'_, Cache> {
+        let read = || self.cache.read().unwrap_or_else(PoisonError::into_inner);
         // Read before the catalog, so that the next call sees any concurrent change.
         let generation = self.broker.catalog_generation();
-        let kept = read();
-        if kept.generation == generation {
-            return kept;
+        let cache = read();
+        if cache.generation == generation {
+            return cache;
         }
-        drop(kept);
+        drop(cache);
         // Locked first, so that a slow thread cannot replace newer state with what it read earlier.
-        let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
         let version = self.broker.values_version();
         let values = CatalogValues(&self.broker);
         let transaction = Transaction::new(&values, AccountId::DEFAULT, 0);
         let mode = Mode::load(&transaction);
         let secret = transaction.known_secret();
         let closed_since = mode.as_ref().and_then(Mode::closed_since);
-        if kept.version != version {
-            *kept = Kept {
+        if cache.version != version {
+            *cache = Cache {
                 version,
                 mode: mode.and_then(|mode| mode.given()),
                 marks: secret
                     .and_then(|secret| secret.marks(closed_since))
                     .map(Arc::new),
-                ..Kept::default()
+                ..Cache::default()
             };
         }
-        kept.generation = generation;
-        drop(kept);
+        cache.generation = generation;
+        drop(cache);
         read()
     }
 

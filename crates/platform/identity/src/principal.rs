@@ -9,7 +9,7 @@ use levada_types::AccountId;
 use levada_wire::sigv4::{Signature, SigningKey};
 use ring::hmac;
 
-use crate::limits::{ALLOWED_KEPT_MAX, SIGNING_KEYS_KEPT_MAX};
+use crate::limits::{CACHED_ALLOWS_MAX, CACHED_SIGNING_KEYS_MAX};
 
 /// Prefixes the input of [`Principal::mac`], so that the result cannot be used as a request signature.
 const MARKED: &[u8] = b"marked by levada\n";
@@ -254,7 +254,7 @@ impl Principal {
             .signing_keys
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        if keys.len() >= SIGNING_KEYS_KEPT_MAX {
+        if keys.len() >= CACHED_SIGNING_KEYS_MAX {
             keys.clear();
         }
         keys.push(((day.clone(), region.clone(), service.clone()), key.clone()));
@@ -282,7 +282,7 @@ impl Principal {
             return;
         }
         let mut allowed = self.allowed.write().unwrap_or_else(PoisonError::into_inner);
-        if allowed.values().map(BTreeSet::len).sum::<usize>() >= ALLOWED_KEPT_MAX {
+        if allowed.values().map(BTreeSet::len).sum::<usize>() >= CACHED_ALLOWS_MAX {
             allowed.clear();
         }
         let resources = allowed.entry(action.to_owned()).or_default();

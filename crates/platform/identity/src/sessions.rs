@@ -228,7 +228,7 @@ impl Transaction<'_> {
             _ => role.session_secs_max,
         };
         let handed_on = |key: &String| {
-            let is_it = |kept: &String| kept.eq_ignore_ascii_case(key);
+            let is_it = |transitive_key: &String| transitive_key.eq_ignore_ascii_case(key);
             caller.transitive.iter().any(is_it)
         };
         let named = request.tags.iter().map(|(key, _)| key);

@@ -200,9 +200,9 @@ fn transaction_reads_its_own_writes() {
         of.delete_key(None, &second)?;
         of.create_key(None)
     });
-    let kept = map.read(|of| of.keys(None)).unwrap();
-    assert_eq!(kept.len(), 1);
-    assert_eq!(kept[0].0, third.unwrap().id);
+    let stored = map.read(|of| of.keys(None)).unwrap();
+    assert_eq!(stored.len(), 1);
+    assert_eq!(stored[0].0, third.unwrap().id);
 }
 
 #[test]

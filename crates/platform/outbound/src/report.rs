@@ -26,7 +26,7 @@ pub enum Verdict {
 pub enum Fate {
     /// No update.
     #[default]
-    Keep,
+    Unchanged,
     /// Set its `Enabled` to false: the app was uninstalled.
     Disable,
     /// Set its `Token` to this one.
@@ -87,7 +87,7 @@ impl Report {
     pub fn new(verdict: Verdict, status: Option<u16>, detail: impl fmt::Display) -> Self {
         Self {
             verdict,
-            fate: Fate::Keep,
+            fate: Fate::Unchanged,
             status,
             wait: None,
             detail: clipped(&without_passwords(&detail.to_string())),
@@ -98,7 +98,7 @@ impl Report {
 /// Removes user names and passwords from the URLs in a text, so that it is safe to display and log.
 fn without_passwords(text: &str) -> Cow<'_, str> {
     const SCHEME_END: &str = "://";
-    let mut kept = String::new();
+    let mut output = String::new();
     let mut rest = text;
     while let Some(at) = rest.find(SCHEME_END) {
         let (before, authority) = rest.split_at(at + SCHEME_END.len());
@@ -106,27 +106,27 @@ fn without_passwords(text: &str) -> Cow<'_, str> {
             .find(|c: char| "/?#\"'<>\\".contains(c) || c.is_whitespace())
             .unwrap_or(authority.len());
         let from = authority[..end].rfind('@').map_or(0, |at| at + 1);
-        kept.push_str(before);
+        output.push_str(before);
         rest = &authority[from..];
     }
-    if kept.is_empty() {
+    if output.is_empty() {
         return Cow::Borrowed(text);
     }
-    kept.push_str(rest);
-    Cow::Owned(kept)
+    output.push_str(rest);
+    Cow::Owned(output)
 }
 
 /// Truncates a text, and replaces control characters with spaces to protect logs and terminals.
 fn clipped(text: &str) -> String {
-    let mut kept = String::new();
+    let mut output = String::new();
     for c in text.chars() {
         let c = if c.is_control() { ' ' } else { c };
-        if kept.len() + c.len_utf8() > DETAIL_BYTES_MAX {
+        if output.len() + c.len_utf8() > DETAIL_BYTES_MAX {
             break;
         }
-        kept.push(c);
+        output.push(c);
     }
-    kept
+    output
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub(crate) const ROOT_KEY_FILE: &str = "root-key";
 /// The file with the token for operators on the node's machine. Any user who can read the node's data can operate it.
 pub const OPERATOR_TOKEN_FILE: &str = "operator-token";
 /// How often a node retries storing the auth mode while the cluster is being upgraded.
-const KEEP_AGAIN: Duration = Duration::from_secs(60);
+const STORE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The prefix of this module's operations.
 const PREFIX: &str = "auth/";
 
@@ -45,7 +45,7 @@ pub(crate) fn let_operators_in(gateway: &Gateway, config: &Config) {
 /// Returns whether the cluster has stored the mode.
 pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
     let identity = host.identity();
-    let is_kept = identity.settle(host.now_ms()).await;
+    let is_stored = identity.settle(host.now_ms()).await;
     let mode = identity.mode();
     if let Some(configured) = config.auth.filter(|configured| *configured != mode) {
         warn!(cluster = %mode, %configured, "ignoring the auth setting because the cluster has a stored auth mode; change the mode with `levada auth mode`");
@@ -70,13 +70,13 @@ pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
     {
         warn!(%error, "failed to create the initial root access key; run `levada auth root-key` on this machine to create one");
     }
-    is_kept
+    is_stored
 }
 
 /// Stores the auth mode as soon as the cluster's upgrade allows it.
-pub(crate) async fn keep(host: &Host) {
+pub(crate) async fn retry_storing_mode(host: &Host) {
     while !host.identity().settle(host.now_ms()).await {
-        tokio::time::sleep(KEEP_AGAIN).await;
+        tokio::time::sleep(STORE_RETRY_INTERVAL).await;
     }
 }
 

@@ -476,7 +476,7 @@ async fn start(config: &Config, environment: Environment) -> Result<Node, StartE
 /// Waits until the node is ready, and then notifies the services.
 async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr, begun: Instant) {
     let (broker, identity) = (host.broker(), host.identity());
-    let is_mode_kept = auth::settle(host, config).await;
+    let is_mode_stored = auth::settle(host, config).await;
     pages.let_callers_in();
     while pages.ready().is_err() || broker.catch_up_catalog().await.is_err() {
         tokio::time::sleep(READY_POLL).await;
@@ -490,8 +490,8 @@ async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr,
     );
     greeting::greet(config, http, identity.mode());
     let store_mode = async {
-        if !is_mode_kept {
-            auth::keep(host).await;
+        if !is_mode_stored {
+            auth::retry_storing_mode(host).await;
         }
     };
     let services = host.services().map(|service| service.on_ready(host));

@@ -100,7 +100,7 @@ impl Transports {
         };
         let exit = ExitSettings {
             has_platforms: delivery.push != PushAddresses::default(),
-            keeps_copies: delivery.keep_copies,
+            stores_copies: delivery.keep_copies,
         };
         Ok(Self {
             senders,

@@ -70,7 +70,7 @@ async fn put_events(host: &Host, name: &str, batch: &mut Vec<Bytes>) -> Result<(
         .put_records(&stream, batch.iter().map(record).collect())
         .await;
     let mut results = put.map_err(|e| e.to_string())?.into_iter();
-    batch.retain(|_| !matches!(results.next(), Some(Put::Kept { .. })));
+    batch.retain(|_| !matches!(results.next(), Some(Put::Stored { .. })));
     if batch.is_empty() {
         Ok(())
     } else {

@@ -114,7 +114,7 @@ pub(crate) async fn put(
     broker.count_at(Counted::Taken, key, count as u64);
     broker.count_at(Counted::TakenBytes, key, bytes as u64);
     let record_ids = results.into_iter().map(|result| match result {
-        Put::Kept {
+        Put::Stored {
             opened_at,
             position,
             ..

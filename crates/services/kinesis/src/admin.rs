@@ -68,7 +68,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
             .map(name_of)
             .collect(),
         partition: row.partition,
-        ..kept(ends.as_ref(), at_ms)
+        ..shard_usage(ends.as_ref(), at_ms)
     });
     let consumers = stream.row.consumers.iter().map(|consumer| model::Consumer {
         name: consumer.name.clone(),
@@ -105,12 +105,12 @@ fn summary(stream: &Stream) -> model::Stream {
 
 /// A shard's retained records and bytes. Expired bytes are not tracked, so the bytes are estimated in proportion to the
 /// records.
-fn kept(ends: Option<&ShardEnds>, at_ms: u64) -> model::Shard {
+fn shard_usage(ends: Option<&ShardEnds>, at_ms: u64) -> model::Shard {
     let records = ends.map(|ends| ends.next.saturating_sub(ends.horizon));
     let bytes = ends.and_then(|ends| {
-        let kept = u128::from(ends.next.saturating_sub(ends.horizon));
+        let retained = u128::from(ends.next.saturating_sub(ends.horizon));
         let ever = u128::from(ends.next.saturating_sub(1)).max(1);
-        u64::try_from(u128::from(ends.bytes_taken) * kept / ever).ok()
+        u64::try_from(u128::from(ends.bytes_taken) * retained / ever).ok()
     });
     let newest = ends.and_then(|ends| ends.newest_at);
     model::Shard {
@@ -143,7 +143,7 @@ mod tests {
             bytes_taken: 5_000,
             ..ShardEnds::default()
         };
-        let shard = kept(Some(&ends), 9);
+        let shard = shard_usage(Some(&ends), 9);
         assert_eq!(shard.records, Some(40));
         assert_eq!(shard.estimated_bytes, Some(2_000));
         assert_eq!(shard.newest_age_ms, None);
@@ -152,8 +152,8 @@ mod tests {
             next: 1,
             ..ShardEnds::default()
         };
-        assert_eq!(kept(Some(&empty), 9).estimated_bytes, Some(0));
-        assert_eq!(kept(None, 9).records, None);
+        assert_eq!(shard_usage(Some(&empty), 9).estimated_bytes, Some(0));
+        assert_eq!(shard_usage(None, 9).records, None);
         assert_eq!(name_of(7), "shardId-000000000007");
         assert_eq!(status("STREAM_STATUS_ACTIVE"), "ACTIVE");
     }

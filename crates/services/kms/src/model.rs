@@ -273,9 +273,9 @@ impl Grant {
     /// Whether `other` allows nothing that this grant does not.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         let has_operation = |operation| self.operations.contains(operation);
-        let keeps_pair = |(name, value): (&String, _)| other.context.get(name) == Some(value);
+        let has_pair = |(name, value): (&String, _)| other.context.get(name) == Some(value);
         other.operations.iter().all(has_operation)
-            && self.context.iter().all(keeps_pair)
+            && self.context.iter().all(has_pair)
             && (!self.is_exact_context || (other.is_exact_context && other.context == self.context))
             && (self.source_arn.is_none() || other.source_arn == self.source_arn)
     }

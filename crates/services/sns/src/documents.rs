@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
 
-use crate::limits::{SIGNATURES_KEPT, SIGNING_CORES_DIVISOR};
+use crate::limits::{CACHED_SIGNATURES_MAX, SIGNING_CORES_DIVISOR};
 use crate::signer::MessageSigner;
 use crate::signing_load::SigningLoad;
 
@@ -44,7 +44,7 @@ impl Recent {
         if let Some(made) = self.new.get(&key).or_else(|| self.old.get(&key)) {
             return Arc::clone(made);
         }
-        if self.new.len() >= SIGNATURES_KEPT / 2 {
+        if self.new.len() >= CACHED_SIGNATURES_MAX / 2 {
             self.old = std::mem::take(&mut self.new);
         }
         let made = Made::default();
@@ -205,11 +205,11 @@ mod tests {
     fn cache_is_bounded_and_serves_lagging_consumer() {
         let key = |id: usize| -> Key { (1, Sha256::digest(id.to_le_bytes()).into()) };
         let mut recent = Recent::default();
-        for id in 0..2 * SIGNATURES_KEPT {
+        for id in 0..2 * CACHED_SIGNATURES_MAX {
             recent.get(key(id)).set(String::new()).unwrap();
-            let lagging = id.saturating_sub(SIGNATURES_KEPT / 2);
+            let lagging = id.saturating_sub(CACHED_SIGNATURES_MAX / 2);
             assert!(recent.get(key(lagging)).initialized(), "{id}");
         }
-        assert!(recent.new.len() + recent.old.len() <= SIGNATURES_KEPT);
+        assert!(recent.new.len() + recent.old.len() <= CACHED_SIGNATURES_MAX);
     }
 }

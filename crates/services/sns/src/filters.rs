@@ -116,15 +116,15 @@ async fn policies_of(
     expressions: &Expressions,
     audience: &Arc<Audience>,
 ) -> Result<OwnedRwLockReadGuard<Policies>, RouteError> {
-    let kept = audience
-        .kept::<Arc<RwLock<Policies>>>()
+    let cached = audience
+        .extension::<Arc<RwLock<Policies>>>()
         .ok_or(RouteError::Unavailable)?;
-    let policies = kept.clone().read_owned().await;
+    let policies = cached.clone().read_owned().await;
     if policies.are_of(audience) {
         return Ok(policies);
     }
     drop(policies);
-    let mut policies = kept.write_owned().await;
+    let mut policies = cached.write_owned().await;
     if !policies.are_of(audience) {
         let texts = audience
             .subscriptions

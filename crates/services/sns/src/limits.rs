@@ -29,7 +29,7 @@ impl Default for FanOutLimits {
 pub(crate) const SIGNING_CORES_DIVISOR: usize = 2;
 /// Maximum number of cached signatures, of about 512 bytes each. Consumers share signatures while they are at most half
 /// this many messages apart.
-pub(crate) const SIGNATURES_KEPT: usize = 32_768;
+pub(crate) const CACHED_SIGNATURES_MAX: usize = 32_768;
 /// Maximum number of concurrent replays on a node. Each reads up to 1 MiB at a time.
 pub(crate) const REPLAYS_AT_ONCE_MAX: usize = 32;
 

@@ -49,7 +49,7 @@ pub async fn put(
     // Open the source first, so that no stream is created for an unreadable one.
     let mut reading = source.open().await?;
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
-    let kept_hours = loop {
+    let stream_retention_hours = loop {
         match nodes.open(&config.stream, config.retention_hours).await {
             Err(error) if error.is_retryable() => {
                 say(&error.with_node_hint());
@@ -64,7 +64,7 @@ pub async fn put(
         config,
         say,
         source: &source,
-        is_kept: kept_hours > 0,
+        has_retention: stream_retention_hours > 0,
         waiting: VecDeque::new(),
         waiting_bytes: 0,
         sent: 0,
@@ -120,7 +120,7 @@ struct Sending<'a> {
     say: &'a (dyn Fn(&str) + Sync),
     source: &'a Source,
     /// Whether the stream retains data. Only then does a node acknowledge fragments as persisted.
-    is_kept: bool,
+    has_retention: bool,
     /// Unacknowledged fragments, in order.
     waiting: VecDeque<Fragment>,
     waiting_bytes: usize,
@@ -257,7 +257,7 @@ impl Sending<'_> {
     fn hear(&mut self, word: Word) -> bool {
         let timecode_ms = match word {
             Word::Persisted(timecode_ms) => timecode_ms,
-            Word::Received(timecode_ms) if !self.is_kept => timecode_ms,
+            Word::Received(timecode_ms) if !self.has_retention => timecode_ms,
             Word::Rejected { timecode_ms, why } => {
                 (self.say)(&format!(
                     "video stream {} rejected a fragment: {why}",

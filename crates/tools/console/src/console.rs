@@ -8,8 +8,8 @@ use levada_types::boxed;
 use maud::html;
 use tokio::sync::Semaphore;
 
+use crate::document_cache::DocumentCache;
 use crate::documents::{Documents, PageError};
-use crate::kept::Kept;
 use crate::layout::{self, Bar, Page};
 use crate::pages::{self, find};
 use crate::request::{Members, PageResponse, Request, Who, segments};
@@ -32,7 +32,7 @@ pub struct Console {
     may_change: bool,
     turns: Semaphore,
     submissions: Semaphore,
-    kept: Kept,
+    cache: DocumentCache,
     /// The overview's last finding counts, and the viewer for whom they were computed.
     bar: Mutex<Option<(Who, Bar)>>,
 }
@@ -44,7 +44,7 @@ impl Console {
             may_change,
             turns: Semaphore::new(PAGES_MAX),
             submissions: Semaphore::new(SUBMISSIONS_MAX),
-            kept: Kept::default(),
+            cache: DocumentCache::default(),
             bar: Mutex::default(),
         }
     }
@@ -59,7 +59,7 @@ impl Console {
         {
             return asset;
         }
-        let view = View::new(request, documents, &self.kept, self.may_change);
+        let view = View::new(request, documents, &self.cache, self.may_change);
         if let Who::Stranger(_) = request.who {
             return layout::sign_in(&view);
         }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::document_cache::DocumentCache;
 use crate::documents::{Documents, PageError, Scope};
-use crate::kept::Kept;
 use crate::request::{Members, ROOT, Request, Who, in_path};
 use crate::words;
 
@@ -28,7 +28,7 @@ pub(crate) struct View<'a> {
     pub(crate) may_change: bool,
     pub(crate) now_ms: u64,
     pub(crate) documents: &'a dyn Documents,
-    kept: &'a Kept,
+    cache: &'a DocumentCache,
     /// The timestamp of each stale document on the page, and why it could not be refreshed.
     stale: Mutex<Vec<(u64, String)>>,
 }
@@ -37,7 +37,7 @@ impl<'a> View<'a> {
     pub(crate) fn new(
         request: &'a Request,
         documents: &'a dyn Documents,
-        kept: &'a Kept,
+        cache: &'a DocumentCache,
         may_change: bool,
     ) -> Self {
         let query = Members::parse(request.query.as_bytes());
@@ -57,14 +57,14 @@ impl<'a> View<'a> {
             may_change,
             now_ms: request.now_ms,
             documents,
-            kept,
+            cache,
             stale: Mutex::default(),
         }
     }
 
     /// The same request for another region of the account.
     pub(crate) fn in_region(&self, region: &str) -> Result<Self, PageError> {
-        let mut view = Self::new(self.request, self.documents, self.kept, self.may_change);
+        let mut view = Self::new(self.request, self.documents, self.cache, self.may_change);
         view.scope.region = region.parse().map_err(|_| PageError {
             status: 400,
             why: format!("invalid region {region:?}"),
@@ -151,10 +151,10 @@ impl<'a> View<'a> {
         match asked.await {
             Ok(document) => {
                 let document = Arc::new(document);
-                self.kept.put(key, document.clone(), self.now_ms);
+                self.cache.put(key, document.clone(), self.now_ms);
                 Ok(document)
             }
-            Err(error) if error.is_silence() => match self.kept.get(&key) {
+            Err(error) if error.is_silence() => match self.cache.get(&key) {
                 Some((at_ms, document)) => {
                     self.note_stale(at_ms, error.why);
                     Ok(document)

@@ -128,7 +128,7 @@ impl Log {
 
     /// Adds a line that is left out of the standard output.
     pub(crate) fn note(&mut self, line: &str) {
-        self.lines.keep(line.as_bytes());
+        self.lines.append_to_tail(line.as_bytes());
     }
 
     /// Reads all output so far, and ends any incomplete line.
@@ -192,10 +192,10 @@ impl Lines {
 
     fn tell(&mut self, line: &[u8]) {
         self.output.line(Voice::Slot(self.slot), line);
-        self.keep(line);
+        self.append_to_tail(line);
     }
 
-    fn keep(&mut self, line: &[u8]) {
+    fn append_to_tail(&mut self, line: &[u8]) {
         if let Some(stream) = &self.stream {
             stream.push(line, self.is_continuation);
         }

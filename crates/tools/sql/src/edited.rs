@@ -18,7 +18,7 @@ impl<'a> Edited<'a> {
     }
 
     /// Appends a range of the original.
-    pub(crate) fn keep(&mut self, piece: std::ops::Range<usize>) {
+    pub(crate) fn append_original(&mut self, piece: std::ops::Range<usize>) {
         self.pieces.push((self.text.len(), piece.start));
         self.text.push_str(&self.original[piece]);
     }
@@ -92,9 +92,9 @@ mod tests {
         );
         let mut edited = Edited::of(original);
         edited.add("CREATE VIEW v AS ", 0);
-        edited.keep(query..begin);
+        edited.append_original(query..begin);
         edited.add("`t-u`", begin);
-        edited.keep(end..original.len());
+        edited.append_original(end..original.len());
         assert_eq!(
             edited.text(),
             "CREATE VIEW v AS SELECT é, x FROM `t-u` WHERE y"

@@ -130,7 +130,7 @@ impl Drop for Directory {
 /// An archive of loaded classes, which halves the time of a start.
 struct Classes {
     written: PathBuf,
-    kept: PathBuf,
+    archive_path: PathBuf,
 }
 
 /// A process that has been started but is not ready yet.
@@ -204,7 +204,7 @@ impl FlinkInstallation {
         let archive = self.archive(&jars);
         let classes = (!archive.exists()).then(|| Classes {
             written: archive.with_extension(std::process::id().to_string()),
-            kept: archive.clone(),
+            archive_path: archive.clone(),
         });
         let mut share = OsString::from(if classes.is_some() {
             "-XX:ArchiveClassesAtExit="
@@ -348,7 +348,7 @@ impl Local {
         };
         if let Ok(Ok(_)) = timeout(END_MAX, ended).await {
             // Another command may have done the same meanwhile.
-            let _ = fs::rename(&classes.written, &classes.kept);
+            let _ = fs::rename(&classes.written, &classes.archive_path);
         }
         let _ = fs::remove_file(&classes.written);
     }

@@ -342,11 +342,11 @@ fn quoted<'a>(
         .iter()
         .filter(|named| named.at >= part.start && named.end <= part.end)
     {
-        edited.keep(at..named.at);
+        edited.append_original(at..named.at);
         edited.add(&quote(&named.name), named.at);
         at = named.end;
     }
-    edited.keep(at..part.end);
+    edited.append_original(at..part.end);
     edited
 }
 

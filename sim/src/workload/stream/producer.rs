@@ -97,7 +97,7 @@ async fn put(shared: &Shared, random: &mut Random, records: Vec<Known>) -> Vec<K
     };
     let mut left = Vec::new();
     for (known, put) in records.into_iter().zip(puts) {
-        let Put::Kept {
+        let Put::Stored {
             shard,
             opened_at,
             position,

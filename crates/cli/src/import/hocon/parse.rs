@@ -295,9 +295,9 @@ impl Parser<'_> {
             let is_over = ends(self.rest);
             match self.peek() {
                 found if is_over || found == Some('.') => {
-                    let kept = quoted.take().unwrap_or(0);
-                    let end = key[kept..].trim_end_matches(is_blank).len();
-                    key.truncate(kept + end);
+                    let quoted_len = quoted.take().unwrap_or(0);
+                    let end = key[quoted_len..].trim_end_matches(is_blank).len();
+                    key.truncate(quoted_len + end);
                     if key.is_empty() {
                         return problem(
                             line,

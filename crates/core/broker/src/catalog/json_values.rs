@@ -107,9 +107,9 @@ impl Broker {
         let name = name.as_ref();
         for _ in 0..ATTEMPTS_MAX {
             self.catch_up_catalog().await?;
-            let kept = self.value(T::KIND, name);
-            let version = kept.as_ref().map_or(0, |(_, version)| *version);
-            let before = kept
+            let stored = self.value(T::KIND, name);
+            let version = stored.as_ref().map_or(0, |(_, version)| *version);
+            let before = stored
                 .map(|(value, _)| decode_row::<T>(T::KIND, name, &value))
                 .transpose()?;
             let (after, result) = edit(before.clone()).map_err(DocumentError::Rejected)?;

@@ -15,9 +15,9 @@ const CACHED_MAX: usize = 65_536;
 pub(crate) type OwnedName = (AccountId, Region, Box<str>);
 
 /// Parsed rows of type `T`, indexed by `K`.
-pub(crate) struct Cached<K, T>(RwLock<Kept<K, T>>);
+pub(crate) struct Cached<K, T>(RwLock<Inner<K, T>>);
 
-struct Kept<K, T> {
+struct Inner<K, T> {
     /// The catalog's generation that the rows were read from.
     generation: u64,
     rows: HashMap<K, Arc<T>>,
@@ -25,7 +25,7 @@ struct Kept<K, T> {
 
 impl<K, T> Default for Cached<K, T> {
     fn default() -> Self {
-        Self(RwLock::new(Kept {
+        Self(RwLock::new(Inner {
             generation: 0,
             rows: HashMap::new(),
         }))
@@ -46,22 +46,22 @@ impl<K: Eq + Hash, T> Cached<K, T> {
         // Loaded before the read, so that a concurrent change invalidates the cache at the next call.
         let generation = catalog.generation();
         {
-            let kept = self.0.read().unwrap_or_else(|e| e.into_inner());
-            if kept.generation == generation
-                && let Some(found) = kept.rows.get(key)
+            let inner = self.0.read().unwrap_or_else(|e| e.into_inner());
+            if inner.generation == generation
+                && let Some(found) = inner.rows.get(key)
             {
                 return Some(found.clone());
             }
         }
         let found = Arc::new(catalog.read(read)?);
-        let mut kept = self.0.write().unwrap_or_else(|e| e.into_inner());
-        if kept.generation != generation || kept.rows.len() >= CACHED_MAX {
-            *kept = Kept {
+        let mut inner = self.0.write().unwrap_or_else(|e| e.into_inner());
+        if inner.generation != generation || inner.rows.len() >= CACHED_MAX {
+            *inner = Inner {
                 generation,
                 rows: HashMap::new(),
             };
         }
-        kept.rows.insert(key.clone(), found.clone());
+        inner.rows.insert(key.clone(), found.clone());
         Some(found)
     }
 }

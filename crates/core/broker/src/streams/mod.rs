@@ -23,7 +23,7 @@ use crate::state::State;
 pub use lifecycle::StreamCounts;
 pub use queues::{Letters, StreamQueue, StreamReceipt};
 pub use read::{ShardEnds, ShardRead};
-pub use reconciler::keep_streams;
+pub use reconciler::run_stream_reconciler;
 pub use reshard::Resharding;
 pub use watch::StreamWatch;
 pub use write::{Put, StreamRecord};

@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs until the process ends. Streams in on-demand mode are measured once in each window.
 #[boxed]
-pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
+pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
     // A started resharding must finish. It was charged when it was requested.
     let finisher = broker.with_admission(Admission::Always);
     let router = broker.router.clone();

@@ -32,7 +32,7 @@ type IndexedRecord = (usize, StreamRecord);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Put {
     /// The record was stored.
-    Kept {
+    Stored {
         /// The shard's number.
         shard: u32,
         /// When the shard was opened, in milliseconds since the epoch.
@@ -85,7 +85,7 @@ impl Broker {
                         for ((index, _), position) in records.iter().zip(outcome.positions) {
                             results[*index] = match position {
                                 0 => Put::Throttled,
-                                position => Put::Kept {
+                                position => Put::Stored {
                                     shard: shard.number,
                                     opened_at: shard.opened_at,
                                     epoch: shard.epoch(),

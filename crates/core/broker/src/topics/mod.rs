@@ -15,4 +15,4 @@ pub use archive::ReplayWatch;
 pub use fan_out::{FanOutPage, PendingFanOut};
 pub use lifecycle::Subscribed;
 pub use publish::{Destination, Outgoing, PublishError};
-pub use reconciler::keep_topics;
+pub use reconciler::run_topic_reconciler;

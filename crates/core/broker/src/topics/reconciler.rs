@@ -19,7 +19,7 @@ const PENDING_MAX: usize = 256;
 
 /// Runs until the process ends.
 #[boxed]
-pub async fn keep_topics(broker: Broker) {
+pub async fn run_topic_reconciler(broker: Broker) {
     let mut rounds = broker.router.catalog_rounds();
     loop {
         let mut pause = LOOK_EVERY;

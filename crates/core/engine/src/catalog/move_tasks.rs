@@ -11,7 +11,7 @@ use crate::effects::Effects;
 use crate::proto::{self, CatalogError as CommandError, MoveTaskStatus as Status};
 
 /// Maximum number of tasks retained per source queue. The API lists at most ten.
-pub(super) const TASKS_KEPT_MAX: usize = 10;
+pub(super) const TASKS_RETAINED_MAX: usize = 10;
 /// The failure reason that the API reports for a task whose destination was deleted.
 pub(super) const DESTINATION_GONE: &str = "AWS.SimpleQueueService.NonExistentQueue";
 
@@ -54,7 +54,7 @@ impl Catalog {
         };
         self.next_move_task += 1;
         tasks.push(row.task);
-        if tasks.len() > TASKS_KEPT_MAX {
+        if tasks.len() > TASKS_RETAINED_MAX {
             self.move_tasks.remove(&tasks.remove(0));
         }
         self.move_tasks.insert(row.task, row.clone());

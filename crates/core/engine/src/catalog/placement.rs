@@ -114,8 +114,8 @@ mod tests {
         };
         set(&mut placement, row(1, &[3, 1, 3, 2], true)).unwrap();
         set(&mut placement, row(1, &[1, 2, 4], false)).unwrap();
-        let kept = placement.row(PartitionId(1)).unwrap().clone();
-        assert_eq!((kept.nodes, kept.begun), (vec![1, 2, 4], true));
+        let stored = placement.row(PartitionId(1)).unwrap().clone();
+        assert_eq!((stored.nodes, stored.begun), (vec![1, 2, 4], true));
         let version = placement.version();
         set(&mut placement, row(1, &[1, 2, 4], true)).unwrap();
         assert_eq!(placement.version(), version, "nothing changed");

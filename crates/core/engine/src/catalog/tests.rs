@@ -390,13 +390,13 @@ fn last_ten_move_tasks_are_retained_newest_first() {
         bench.update(report(task, 1, 0, true)).unwrap();
         bench.update(report(task, 2, 0, true)).unwrap();
     }
-    let kept: Vec<u64> = bench
+    let stored: Vec<u64> = bench
         .catalog
         .move_tasks(QueueId(1))
         .iter()
         .map(|row| row.task)
         .collect();
-    assert_eq!(kept, [12, 11, 10, 9, 8, 7, 6, 5, 4, 3]);
+    assert_eq!(stored, [12, 11, 10, 9, 8, 7, 6, 5, 4, 3]);
     assert_eq!(bench.catalog.move_task(2), None);
 }
 

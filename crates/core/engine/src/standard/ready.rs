@@ -212,13 +212,13 @@ impl Ready {
     ) {
         let untouched = self.untouched.positions_from(from);
         let untouched = untouched.map(|position| (position, ReceiveHistory::default()));
-        keep_lowest(self.returned.from(from), max, found);
-        keep_lowest(untouched, max, found);
+        merge_lowest(self.returned.from(from), max, found);
+        merge_lowest(untouched, max, found);
     }
 }
 
 /// Adds `messages`, which must be in position order, to `found`, retaining the `max` lowest positions.
-fn keep_lowest(
+fn merge_lowest(
     messages: impl Iterator<Item = (u64, ReceiveHistory)>,
     max: usize,
     found: &mut BTreeMap<u64, ReceiveHistory>,

@@ -5,8 +5,8 @@
 use levada_types::Timestamp;
 
 use super::delayed::DelayedRun;
-use super::kept::KeptRun;
 use super::ready::ReceiveHistory;
+use super::send_times::SendTimeRun;
 use super::tenants::{TenantId, UNGROUPED};
 use super::{ClaimState, StandardQueue};
 use crate::rank::DeliveryRank;
@@ -81,7 +81,7 @@ impl StandardQueue {
             w.u64(run.end);
             w.u64(run.tenant);
         });
-        rows.put_all(SECTION_SEND_TIMES, self.kept.iter(), |w, run| {
+        rows.put_all(SECTION_SEND_TIMES, self.send_times.iter(), |w, run| {
             w.u64(run.first);
             w.u64(run.end);
             w.u64(run.quantum);
@@ -156,7 +156,7 @@ impl StandardQueue {
                 }
                 SECTION_SEND_TIMES => {
                     let (first, end) = read_range(r)?;
-                    self.kept.insert(KeptRun {
+                    self.send_times.insert(SendTimeRun {
                         first,
                         end,
                         quantum: r.u64()?,

@@ -75,7 +75,7 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
 }
 
 /// A published message in the archive.
-struct Kept {
+struct Archived {
     position: u64,
     at_ms: u64,
     body: Bytes,
@@ -86,7 +86,7 @@ struct World {
     nodes: [Node; 2],
     version: u64,
     archive_ms: u64,
-    archive: Vec<Kept>,
+    archive: Vec<Archived>,
     /// By deduplication ID: when it was used, and the returned position.
     used: BTreeMap<u8, (u64, u64)>,
     /// By queue: the messages that it should get, in order, each with its group.
@@ -185,8 +185,11 @@ impl World {
         let (at_ms, archive_ms) = (self.at_ms, self.archive_ms);
         let minute_ends = |at_ms: u64| (at_ms / MINUTE_MS + 1) * MINUTE_MS;
         self.archive
-            .retain(|kept| minute_ends(kept.at_ms) + archive_ms > at_ms);
-        let first = self.archive.first().map_or(u64::MAX, |kept| kept.position);
+            .retain(|archived| minute_ends(archived.at_ms) + archive_ms > at_ms);
+        let first = self
+            .archive
+            .first()
+            .map_or(u64::MAX, |archived| archived.position);
         self.owed.retain(|position| *position >= first);
         self.used
             .retain(|_, (used_at, _)| at_ms - *used_at < WINDOW_MS);
@@ -291,7 +294,7 @@ impl World {
             }
         }
         if self.archive_ms > 0 {
-            self.archive.push(Kept {
+            self.archive.push(Archived {
                 position: published.position,
                 at_ms: self.at_ms,
                 body: body(number, 0, large),
@@ -356,8 +359,11 @@ impl World {
         }
         let read = self.read(0);
         let read: Vec<(u64, &Bytes)> = read.iter().map(|r| (r.position, &r.payload)).collect();
-        let kept = self.archive.iter().map(|kept| (kept.position, &kept.body));
-        assert_eq!(read, kept.collect::<Vec<_>>());
+        let archived = self
+            .archive
+            .iter()
+            .map(|archived| (archived.position, &archived.body));
+        assert_eq!(read, archived.collect::<Vec<_>>());
     }
 
     /// Starts the requested replay, replacing a running one, and sets the first position that is deferred to it.
@@ -431,8 +437,8 @@ impl World {
         assert_eq!(self.nodes[0].partition.outbox_waiting(), 0);
         let view = self.nodes[0].partition.archive(QueueId(TOPIC));
         for position in 0..view.expect("configured").next {
-            let kept = self.nodes[0].partition.locate(QueueId(TOPIC), position);
-            assert_eq!(kept, None, "the log is empty");
+            let archived = self.nodes[0].partition.locate(QueueId(TOPIC), position);
+            assert_eq!(archived, None, "the log is empty");
         }
         let blocks = self.nodes[0].partition.blocks();
         assert!(blocks.iter().all(|block| block.queue.0 != TOPIC));

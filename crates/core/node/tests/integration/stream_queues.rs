@@ -69,7 +69,7 @@ async fn put_all_over(broker: &Broker, first: u32) {
     });
     let puts = broker.put_records(&stream, records.collect()).await;
     let puts = puts.expect("a leader");
-    assert!(puts.iter().all(|put| matches!(put, Put::Kept { .. })));
+    assert!(puts.iter().all(|put| matches!(put, Put::Stored { .. })));
 }
 
 /// Receives and acknowledges `count` records, and returns their data.

@@ -282,13 +282,13 @@ mod tests {
     async fn queue_length_and_entry_size_are_bounded() {
         let batches = Batches::default();
         let large = Bytes::from(vec![0; BATCH_BYTES_MAX / 2 + 1]);
-        let kept: Vec<_> = (0..WAITING_MAX)
+        let retained: Vec<_> = (0..WAITING_MAX)
             .map(|_| batches.join(large.clone()).unwrap().0)
             .collect();
         assert!(matches!(batches.join(large), Err(ProposeError::Unknown)));
         assert_eq!(batches.take().0.len(), 1, "two are too large together");
         let _last = batches.join(Bytes::new()).unwrap();
-        drop(kept);
+        drop(retained);
         // The queue is full, but all proposals except one are abandoned, so a new one is accepted.
         let _next = batches.join(Bytes::new()).unwrap();
         assert_eq!(batches.take().0.len(), 2);

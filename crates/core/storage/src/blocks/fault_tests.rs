@@ -98,8 +98,8 @@ fn power_cuts(seed: u64) {
             }
         }
         let sure = found.iter().filter(|(_, block)| block.synced.is_some());
-        let keep: BTreeSet<_> = sure.map(|(first, _)| id(P, *first)).collect();
-        store.retain(P, &keep);
+        let live: BTreeSet<_> = sure.map(|(first, _)| id(P, *first)).collect();
+        store.retain(P, &live);
         blocks = found;
         disk.arm(Fault::PowerCut, below(40));
         for _ in 0..150 {

@@ -335,10 +335,10 @@ impl BlockStore {
 
     /// Drops the blocks of a partition that are not in `live`. After recovery, this removes those that no checkpoint
     /// refers to.
-    pub fn retain(&self, partition: PartitionId, keep: &BTreeSet<BlockId>) {
+    pub fn retain(&self, partition: PartitionId, live: &BTreeSet<BlockId>) {
         let mut index = self.shared.index();
         for id in index.ids(partition) {
-            if !keep.contains(&id) {
+            if !live.contains(&id) {
                 index.drop_block(id);
             }
         }

@@ -138,8 +138,8 @@ fn empty_segments_are_deleted_and_sparse_ones_compacted() {
     drop(store);
     let store = open(dir.path());
     let left: Vec<_> = (0..200).step_by(10).map(|first| id(P1, first)).collect();
-    let keep: BTreeSet<_> = left.iter().copied().collect();
-    store.retain(P1, &keep);
+    let live: BTreeSet<_> = left.iter().copied().collect();
+    store.retain(P1, &live);
     assert_eq!(store.ids(P1), left);
     for first in (0..200).step_by(10) {
         assert_eq!(

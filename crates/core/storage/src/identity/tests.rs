@@ -143,12 +143,12 @@ fn expect_set_aside(path: &Path, was: NodeId, aside: &Path) {
     assert_ne!(new.node_id(), was);
     assert_eq!(new.node().cluster_id, None);
     for subdir in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR] {
-        let kept = std::fs::read_to_string(aside.join(subdir).join("file"));
-        assert_eq!(kept.unwrap(), subdir);
+        let retained = std::fs::read_to_string(aside.join(subdir).join("file"));
+        assert_eq!(retained.unwrap(), subdir);
         assert!(!path.join(subdir).join("file").exists());
     }
-    let kept = std::fs::read_to_string(aside.join(NODE_FILE)).unwrap();
-    assert!(kept.contains(&was.0.to_string()), "{kept}");
+    let retained = std::fs::read_to_string(aside.join(NODE_FILE)).unwrap();
+    assert!(retained.contains(&was.0.to_string()), "{retained}");
     assert!(aside.join("notes").exists());
     assert!(path.join(TLS_DIR).join("file").exists(), "clients trust it");
     assert!(path.join("lost+found").exists());

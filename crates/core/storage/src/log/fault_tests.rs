@@ -31,8 +31,9 @@ impl Model {
                 let entries = model.entries.entry(p).or_default();
                 entries.extend(some.into_iter().map(|e| (e.index, e.bytes)));
             }
-            let kept = model.entries.get(&p);
-            let ends = kept.and_then(|e| Some((*e.first_key_value()?.0, *e.last_key_value()?.0)));
+            let retained = model.entries.get(&p);
+            let ends =
+                retained.and_then(|e| Some((*e.first_key_value()?.0, *e.last_key_value()?.0)));
             assert_eq!(log.bounds(partition), ends);
             for key in KEYS {
                 if let Some(value) = log.state(partition, key) {
@@ -84,12 +85,12 @@ impl Driver {
         let done = self.done(dead);
         match self.below(20) {
             0 => {
-                let keep = last.map_or(0, |last| last.saturating_sub(self.below(6)));
-                entries.retain(|index, _| *index <= keep);
+                let last_retained = last.map_or(0, |last| last.saturating_sub(self.below(6)));
+                entries.retain(|index, _| *index <= last_retained);
                 self.next[at] = self.next[at]
-                    .min(keep + 1)
+                    .min(last_retained + 1)
                     .max(self.purged(log, partition) + 1);
-                log.truncate_after(partition, keep, done);
+                log.truncate_after(partition, last_retained, done);
             }
             1 => {
                 let through = self.next[at] - 1 - self.below(8).min(self.next[at] - 1);

@@ -88,10 +88,10 @@ impl Spares {
             return false;
         }
         let mut count = self.lock();
-        let is_kept =
+        let is_retained =
             *count < self.count_max && self.disk.rename(path, &self.path(*count + 1)).is_ok();
-        *count += u64::from(is_kept);
-        is_kept
+        *count += u64::from(is_retained);
+        is_retained
     }
 
     /// Renames a spare to `path`, if there is one.

@@ -121,7 +121,7 @@ enum Next {
     /// Emit this many bytes as fragment data.
     Pass(u64),
     /// Buffer an element's content, so that it can be parsed as a whole.
-    Keep { id: u32, bytes: usize },
+    Buffer { id: u32, bytes: usize },
 }
 
 /// Incrementally splits a body into pieces.
@@ -133,7 +133,7 @@ pub struct Splitter {
     fragment_bytes_max: usize,
     input: Input,
     next: Next,
-    kept: BytesMut,
+    buffer: BytesMut,
     /// The header that is being collected, or `None` once it is complete.
     header: Option<Vec<u8>>,
     header_given: Bytes,
@@ -154,7 +154,7 @@ impl Splitter {
             fragment_bytes_max,
             input: Input::default(),
             next: Next::Element,
-            kept: BytesMut::new(),
+            buffer: BytesMut::new(),
             header: None,
             header_given: Bytes::new(),
             scale_ns: SCALE_DEFAULT_NS,
@@ -231,17 +231,17 @@ impl Splitter {
                     *left -= bytes.len() as u64;
                     self.pass(bytes)?;
                 }
-                Next::Keep { id, bytes } => {
+                Next::Buffer { id, bytes } => {
                     let (id, size) = (*id, *bytes);
-                    while self.kept.len() < size {
-                        let Some(bytes) = self.input.take((size - self.kept.len()) as u64) else {
+                    while self.buffer.len() < size {
+                        let Some(bytes) = self.input.take((size - self.buffer.len()) as u64) else {
                             return Ok(());
                         };
-                        self.kept.extend_from_slice(&bytes);
+                        self.buffer.extend_from_slice(&bytes);
                     }
-                    let content = self.kept.split().freeze();
+                    let content = self.buffer.split().freeze();
                     self.next = Next::Element;
-                    self.kept_element(id, &content)?;
+                    self.buffered_element(id, &content)?;
                 }
             }
         }
@@ -283,7 +283,7 @@ impl Splitter {
                 self.header = Some(Vec::new());
                 self.tracks = Vec::new();
                 self.scale_ns = SCALE_DEFAULT_NS;
-                self.keep(head)
+                self.start_buffering(head)
             }
             id::SEGMENT => {
                 if let Some(header) = &mut self.header {
@@ -300,11 +300,11 @@ impl Splitter {
                 self.fragment = Some(Fragment::new(head, lead, self.tracks.len()));
                 Ok(())
             }
-            id::INFO | id::TRACKS if before => self.keep(head),
+            id::INFO | id::TRACKS if before => self.start_buffering(head),
             id::TRACKS => Err(SplitError::Malformed(
                 "the tracks changed after the first fragment",
             )),
-            id::TAGS => self.keep(head),
+            id::TAGS => self.start_buffering(head),
             // Skip seek indexes and other elements that live playback does not need.
             _ => {
                 let size = head.size.ok_or(SplitError::Malformed(
@@ -316,7 +316,7 @@ impl Splitter {
         }
     }
 
-    fn keep(&mut self, head: Head) -> Result<(), SplitError> {
+    fn start_buffering(&mut self, head: Head) -> Result<(), SplitError> {
         let size = head.size.ok_or(SplitError::Malformed(
             "a Matroska element does not declare its size",
         ))?;
@@ -330,7 +330,7 @@ impl Splitter {
         };
         match usize::try_from(size) {
             Ok(bytes) if bytes <= bytes_max - held.min(bytes_max) => {
-                self.next = Next::Keep { id: head.id, bytes };
+                self.next = Next::Buffer { id: head.id, bytes };
                 Ok(())
             }
             _ => Err(error),
@@ -338,7 +338,7 @@ impl Splitter {
     }
 
     /// Handles an element whose content is completely buffered.
-    fn kept_element(&mut self, id: u32, content: &[u8]) -> Result<(), SplitError> {
+    fn buffered_element(&mut self, id: u32, content: &[u8]) -> Result<(), SplitError> {
         match id {
             id::INFO => self.scale_ns = header::scale_ns(content)?,
             id::TRACKS => {

@@ -6,10 +6,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 use levada_policy::iam::Policy;
 
 /// The maximum number of cached policies. When it is reached, the cache is cleared.
-const KEPT_MAX: usize = 4_096;
+const CACHE_ENTRIES_MAX: usize = 4_096;
 
 /// The maximum estimated memory of the cached policies.
-const KEPT_BYTES_MAX: usize = 64 * 1024 * 1024;
+const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Parsed policies by their text. An invalid policy is cached as `None`.
 #[derive(Debug, Default)]
@@ -24,18 +24,18 @@ struct Cache {
 impl Policies {
     /// The parsed policy, or `None` if the text is invalid.
     pub fn parsed(&self, text: &str) -> Option<Arc<Policy>> {
-        let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(policy) = kept.by_text.get(text) {
+        let cache = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some(policy) = cache.by_text.get(text) {
             return policy.clone();
         }
-        drop(kept);
+        drop(cache);
         let policy = Policy::parse(text).ok().map(Arc::new);
-        let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if kept.by_text.len() >= KEPT_MAX || kept.bytes >= KEPT_BYTES_MAX {
-            *kept = Cache::default();
+        let mut cache = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if cache.by_text.len() >= CACHE_ENTRIES_MAX || cache.bytes >= CACHE_BYTES_MAX {
+            *cache = Cache::default();
         }
-        kept.bytes += text.len() + policy.as_deref().map_or(0, Policy::memory_bytes);
-        kept.by_text.insert(text.to_owned(), policy.clone());
+        cache.bytes += text.len() + policy.as_deref().map_or(0, Policy::memory_bytes);
+        cache.by_text.insert(text.to_owned(), policy.clone());
         policy
     }
 }

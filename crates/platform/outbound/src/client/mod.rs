@@ -370,13 +370,15 @@ impl Client {
         download: &Download,
     ) -> Result<CallResponse, CallError> {
         let key = Key::of(call);
-        if let Some(mut kept) = self.0.pool.take(&key)
-            && kept.sender.ready().await.is_ok()
+        if let Some(mut pooled) = self.0.pool.take(&key)
+            && pooled.sender.ready().await.is_ok()
         {
             let begun = Instant::now();
-            match sent(kept.sender.try_send_request(request(call)?)).await {
+            match sent(pooled.sender.try_send_request(request(call)?)).await {
                 Ok(response) => {
-                    return self.read_http1(call, key, kept, (response, download)).await;
+                    return self
+                        .read_http1(call, key, pooled, (response, download))
+                        .await;
                 }
                 Err(error) if !has_crossed(&error, begun) => {
                     return Err(broken(call, error.into_error()));
@@ -420,7 +422,7 @@ impl Client {
                 match sent(sender.try_send_request(request(call)?)).await {
                     Ok(response) => {
                         let (response, _) = read(call, response, download, self.now()).await?;
-                        unproven.keep();
+                        unproven.confirm();
                         return Ok(response);
                     }
                     Err(error) if !has_crossed(&error, begun) => {
@@ -437,7 +439,7 @@ impl Client {
         let response = sent(sender.try_send_request(request(call)?)).await;
         let response = response.map_err(|error| broken(call, error.into_error()))?;
         let (response, _) = read(call, response, download, self.now()).await?;
-        unproven.keep();
+        unproven.confirm();
         Ok(response)
     }
 }
@@ -508,8 +510,8 @@ fn request(call: &Call<'_>) -> Result<Request<Full<Bytes>>, http::Error> {
         request.headers_mut().append(name, value.clone());
     }
     if call.version == Version::Http1 {
-        let keep = HeaderValue::from_static("Keep-Alive");
-        request.headers_mut().insert(header::CONNECTION, keep);
+        let keep_alive = HeaderValue::from_static("Keep-Alive");
+        request.headers_mut().insert(header::CONNECTION, keep_alive);
     }
     Ok(request)
 }

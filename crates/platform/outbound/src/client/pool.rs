@@ -56,12 +56,12 @@ impl Key {
 #[derive(Debug, Default)]
 pub(super) struct Pool {
     idle: Mutex<Idle>,
-    shared: Mutex<HashMap<Key, Kept>>,
+    shared: Mutex<HashMap<Key, SharedConnection>>,
 }
 
 /// An HTTP/2 connection, which many requests share.
 #[derive(Debug)]
-struct Kept {
+struct SharedConnection {
     shared: Arc<Http2Connection>,
     used: Instant,
 }
@@ -78,7 +78,7 @@ pub(super) struct Unproven<'a> {
 
 impl Unproven<'_> {
     /// Confirms that the response arrived, so the connection stays in the pool.
-    pub(super) fn keep(mut self) {
+    pub(super) fn confirm(mut self) {
         self.is_good = true;
     }
 }
@@ -103,9 +103,9 @@ impl Idle {
         let is_good = |(open, since): &(Http1Connection, Instant)| {
             since.elapsed() < IDLE_TIME_MAX && !open.sender.is_closed()
         };
-        self.by_origin.retain(|_, kept| {
-            kept.retain(is_good);
-            !kept.is_empty()
+        self.by_origin.retain(|_, pooled| {
+            pooled.retain(is_good);
+            !pooled.is_empty()
         });
         self.count = self.by_origin.values().map(Vec::len).sum();
     }
@@ -132,9 +132,9 @@ impl Pool {
         if idle.count >= IDLE_MAX {
             return;
         }
-        let kept = idle.by_origin.entry(key).or_default();
-        if kept.len() < IDLE_PER_ORIGIN_MAX {
-            kept.push((open, Instant::now()));
+        let pooled = idle.by_origin.entry(key).or_default();
+        if pooled.len() < IDLE_PER_ORIGIN_MAX {
+            pooled.push((open, Instant::now()));
             idle.count += 1;
         }
     }
@@ -142,22 +142,22 @@ impl Pool {
     /// Returns the HTTP/2 connection for `key`, if it appears to be open.
     pub(super) fn shared(&self, key: &Key) -> Option<Arc<Http2Connection>> {
         let mut shared = lock(&self.shared);
-        let kept = shared.get_mut(key)?;
-        if kept.shared.sender.is_closed() {
+        let pooled = shared.get_mut(key)?;
+        if pooled.shared.sender.is_closed() {
             shared.remove(key);
             return None;
         }
-        kept.used = Instant::now();
-        Some(Arc::clone(&kept.shared))
+        pooled.used = Instant::now();
+        Some(Arc::clone(&pooled.shared))
     }
 
     /// Adds an HTTP/2 connection. If the pool is full, the least recently used one is evicted, and closes after its
     /// last request.
     pub(super) fn share(&self, key: Key, opened: Arc<Http2Connection>) {
         let mut shared = lock(&self.shared);
-        shared.retain(|_, kept| !kept.shared.sender.is_closed());
+        shared.retain(|_, pooled| !pooled.shared.sender.is_closed());
         if shared.len() >= SHARED_CONNECTIONS_MAX && !shared.contains_key(&key) {
-            let oldest = shared.iter().min_by_key(|(_, kept)| kept.used);
+            let oldest = shared.iter().min_by_key(|(_, pooled)| pooled.used);
             if let Some(oldest) = oldest.map(|(key, _)| key.clone()) {
                 shared.remove(&oldest);
             }
@@ -165,7 +165,7 @@ impl Pool {
         let used = Instant::now();
         shared.insert(
             key,
-            Kept {
+            SharedConnection {
                 shared: opened,
                 used,
             },
@@ -190,7 +190,7 @@ impl Pool {
         let mut shared = lock(&self.shared);
         if shared
             .get(key)
-            .is_some_and(|kept| Arc::ptr_eq(&kept.shared, which))
+            .is_some_and(|pooled| Arc::ptr_eq(&pooled.shared, which))
         {
             shared.remove(key);
         }

@@ -166,11 +166,11 @@ fn camel_case(name: &str) -> String {
 
 /// Control characters are replaced because each would take six bytes in JSON.
 fn text(value: &str) -> Value {
-    let kept = value
+    let retained = value
         .char_indices()
         .take_while(|(at, _)| *at < VALUE_BYTES_MAX);
-    let kept = kept.map(|(_, c)| if c.is_control() { ' ' } else { c });
-    kept.collect::<String>().into()
+    let retained = retained.map(|(_, c)| if c.is_control() { ' ' } else { c });
+    retained.collect::<String>().into()
 }
 
 struct Recorded(Value);

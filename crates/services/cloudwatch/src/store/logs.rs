@@ -103,7 +103,7 @@ impl Log {
             }
             for put in broker.put_records(&stream, batch).await? {
                 match put {
-                    Put::Kept { position, .. } => positions.push(position),
+                    Put::Stored { position, .. } => positions.push(position),
                     Put::Throttled | Put::Failed => return Err(RouteError::Unavailable),
                 }
             }

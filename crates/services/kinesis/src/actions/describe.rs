@@ -131,8 +131,8 @@ pub(super) fn warm_throughput_of(row: &StreamRow) -> WarmThroughput {
 
 /// The shard-level metrics that are enabled, in AWS's order.
 pub(super) fn metrics_of(row: &StreamRow) -> EnhancedMetrics {
-    let kept = row.shard_metrics.iter();
-    let mut names: Vec<_> = kept
+    let enabled = row.shard_metrics.iter();
+    let mut names: Vec<_> = enabled
         .filter_map(|name| MetricsName::from_name(name))
         .collect();
     names.sort_unstable();

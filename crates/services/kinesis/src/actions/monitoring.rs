@@ -18,8 +18,8 @@ pub(super) async fn enable(
     request: EnableEnhancedMonitoringRequest,
 ) -> Result<EnhancedMonitoringResponse, Failure> {
     let named = named(request.shard_level_metrics.as_deref());
-    set(cx, &reference_of(&request)?, |kept| {
-        kept.union(&named).copied().collect()
+    set(cx, &reference_of(&request)?, |enabled| {
+        enabled.union(&named).copied().collect()
     })
     .await
 }
@@ -29,8 +29,8 @@ pub(super) async fn disable(
     request: DisableEnhancedMonitoringRequest,
 ) -> Result<EnhancedMonitoringResponse, Failure> {
     let named = named(request.shard_level_metrics.as_deref());
-    set(cx, &reference_of(&request)?, |kept| {
-        kept.difference(&named).copied().collect()
+    set(cx, &reference_of(&request)?, |enabled| {
+        enabled.difference(&named).copied().collect()
     })
     .await
 }
@@ -55,10 +55,10 @@ async fn set(
 ) -> Result<EnhancedMonitoringResponse, Failure> {
     let edit = |stream: &Stream| {
         must_be_active(stream)?;
-        let kept = metrics_of(&stream.row).shard_level_metrics;
-        let kept = change(&kept.into_iter().collect());
+        let enabled = metrics_of(&stream.row).shard_level_metrics;
+        let enabled = change(&enabled.into_iter().collect());
         Ok(Edit::from(StreamRow {
-            shard_metrics: kept
+            shard_metrics: enabled
                 .into_iter()
                 .map(|name| name.as_str().to_owned())
                 .collect(),

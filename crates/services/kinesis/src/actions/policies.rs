@@ -26,8 +26,8 @@ pub(super) async fn put(
     let resource = Resource::of(Some(arn))?;
     let text = request.policy.as_deref().unwrap_or_default();
     let policy = policy_document::normalize(text, arn, resource.attached())?;
-    change(cx, &resource, |kept| {
-        kept.clone_from(&policy);
+    change(cx, &resource, |stored| {
+        stored.clone_from(&policy);
         Ok(())
     })
     .await
@@ -38,14 +38,14 @@ pub(super) async fn delete(
     request: DeleteResourcePolicyRequest,
 ) -> Result<Empty, Failure> {
     let arn = request.resource_arn.as_deref().unwrap_or_default();
-    change(cx, &Resource::of(Some(arn))?, |kept| {
-        if kept.is_empty() {
+    change(cx, &Resource::of(Some(arn))?, |stored| {
+        if stored.is_empty() {
             return Err(KinesisError::new(
                 KinesisErrorKind::ResourceNotFound,
                 format!("No resource policy found for resource ARN {arn}."),
             ));
         }
-        kept.clear();
+        stored.clear();
         Ok(())
     })
     .await

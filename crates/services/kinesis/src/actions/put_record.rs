@@ -41,7 +41,7 @@ pub(super) async fn call(
     let put = put.map_err(|error| errors::from_route_error(error, &stream))?;
     trace::accepted(cx, &stream, spans, &put);
     match put.first() {
-        Some(Put::Kept {
+        Some(Put::Stored {
             shard,
             opened_at,
             epoch,

@@ -38,12 +38,12 @@ pub(super) async fn call(
     let puts = puts.map_err(|error| errors::from_route_error(error, &stream))?;
     trace::accepted(cx, &stream, spans, &puts);
     let entry = |(put, hash): (Put, u128)| match put {
-        Put::Kept {
+        Put::Stored {
             shard,
             opened_at,
             epoch,
             position,
-        } => PutRecordsResultEntry::kept(
+        } => PutRecordsResultEntry::succeeded(
             shards::id_of(shard),
             shards::number_of(shard, opened_at, epoch, position),
         ),

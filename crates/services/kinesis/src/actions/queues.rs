@@ -196,8 +196,8 @@ fn authorized(
 ) -> Result<StreamQueue, KinesisError> {
     let found = found.filter(|queue| queue_arn(queue) == *arn);
     let row = found.as_ref().map(StreamQueue::row);
-    let kept = row.map(|row| (row.policy.as_str(), &row.tags));
-    access::check_access(cx, Attached::Queue, arn, arn.account, kept)?;
+    let policy_and_tags = row.map(|row| (row.policy.as_str(), &row.tags));
+    access::check_access(cx, Attached::Queue, arn, arn.account, policy_and_tags)?;
     found.ok_or_else(|| not_found(arn))
 }
 

@@ -29,7 +29,7 @@ pub(super) fn accepted(
 ) {
     let mut arn = None;
     for (index, span) in spans {
-        if let Some(&Put::Kept {
+        if let Some(&Put::Stored {
             shard,
             opened_at,
             epoch,

@@ -134,7 +134,7 @@ output! {
 
 impl PutRecordsResultEntry {
     /// The entry for a stored record.
-    pub fn kept(shard_id: ShardId, sequence_number: SequenceNumber) -> Self {
+    pub fn succeeded(shard_id: ShardId, sequence_number: SequenceNumber) -> Self {
         Self {
             sequence_number: Some(sequence_number),
             shard_id: Some(shard_id),

@@ -87,7 +87,7 @@ pub(crate) async fn append(
         data: data.into(),
     };
     match broker.put_records(&group.stream, vec![record]).await?[..] {
-        [Put::Kept { position, .. }] => Ok(position),
+        [Put::Stored { position, .. }] => Ok(position),
         _ => Err(RouteError::Unavailable),
     }
 }

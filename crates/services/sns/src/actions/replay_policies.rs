@@ -25,11 +25,11 @@ pub(super) fn check(
     let Some(days) = of_topic.archive_retention_days else {
         return Err("ReplayPolicy: the topic has no ArchivePolicy.".to_owned());
     };
-    let kept_from_ms = now_ms.saturating_sub(u64::from(days) * DAY_MS);
+    let retained_from_ms = now_ms.saturating_sub(u64::from(days) * DAY_MS);
     // Times are often written in whole seconds.
     let made_at_ms = topic.row.created_at / SECOND_MS * SECOND_MS;
     let starting_ms = policy.starting_point.as_millis();
-    if starting_ms < kept_from_ms.max(made_at_ms) {
+    if starting_ms < retained_from_ms.max(made_at_ms) {
         return Err(
             "ReplayPolicy: StartingPoint must not be earlier than BeginningArchiveTime.".to_owned(),
         );

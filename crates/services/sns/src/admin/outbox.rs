@@ -7,7 +7,7 @@ use levada_broker::Broker;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::deliver::OUTBOX_KEPT;
+use crate::deliver::OUTBOX_RETENTION;
 use crate::outbox_store::{OutboxStore, cursor_at};
 use levada_host::admin::{PAGE, ViewError};
 
@@ -43,8 +43,8 @@ pub(super) async fn see(
 
 /// The retention cutoff. Older entries are hidden even if they have not been deleted yet.
 fn oldest_ms(broker: &Broker) -> u64 {
-    let kept_ms = u64::try_from(OUTBOX_KEPT.as_millis()).unwrap_or(u64::MAX);
-    broker.now_ms().saturating_sub(kept_ms)
+    let retention_ms = u64::try_from(OUTBOX_RETENTION.as_millis()).unwrap_or(u64::MAX);
+    broker.now_ms().saturating_sub(retention_ms)
 }
 
 /// A page of entries without their texts, the oldest first.

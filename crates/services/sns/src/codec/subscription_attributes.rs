@@ -137,11 +137,11 @@ impl SubscriptionAttributes {
     /// Parses one attribute, and stores its text.
     fn set(&mut self, name: Name, value: &str) -> Result<(), AttributeError> {
         let wire_name = name.as_str();
-        let mut kept = value.to_owned();
+        let mut normalized = value.to_owned();
         match name {
             Name::RawMessageDelivery => {
                 let flag = flag(wire_name, value)?;
-                kept = flag.to_string();
+                normalized = flag.to_string();
                 self.raw_message_delivery = Some(flag);
             }
             Name::FilterPolicyScope => {
@@ -159,13 +159,13 @@ impl SubscriptionAttributes {
             _ if value.is_empty() => {}
             Name::DeliveryPolicy => {
                 let policy = DeliveryPolicy::parse(value)?;
-                kept = policy.to_text();
+                normalized = policy.to_text();
                 self.delivery_policy = Some(policy);
             }
             Name::FilterPolicy => {
                 if value.split_whitespace().collect::<String>() == "{}" {
                     // An empty filter policy removes the filter.
-                    kept = String::new();
+                    normalized = String::new();
                 } else {
                     self.filter_policy = Some(value.to_owned());
                 }
@@ -173,13 +173,13 @@ impl SubscriptionAttributes {
             Name::RedrivePolicy => {
                 self.redrive_policy = parse_redrive(value)?;
                 if self.redrive_policy.is_none() {
-                    kept = String::new();
+                    normalized = String::new();
                 }
             }
             Name::ReplayPolicy => {
                 self.replay_policy = ReplayPolicy::parse(value)?;
                 if self.replay_policy.is_none() {
-                    kept = String::new();
+                    normalized = String::new();
                 }
             }
             Name::SubscriptionRoleArn => {
@@ -187,7 +187,7 @@ impl SubscriptionAttributes {
                 self.subscription_role_arn = Some(value.to_owned());
             }
         }
-        self.verbatim.insert(wire_name.to_owned(), kept);
+        self.verbatim.insert(wire_name.to_owned(), normalized);
         Ok(())
     }
 

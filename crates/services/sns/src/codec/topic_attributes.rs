@@ -156,7 +156,7 @@ impl TopicAttributes {
     /// Parses one attribute, and stores its text.
     fn set(&mut self, name: Name, value: &str) -> Result<(), AttributeError> {
         let wire_name = name.as_str();
-        let mut kept = value.to_owned();
+        let mut normalized = value.to_owned();
         let none_of = |allowed: &str| AttributeError::not_one_of(wire_name, value, allowed);
         match name {
             _ if value.is_empty() && name.is_removable() => {}
@@ -164,10 +164,10 @@ impl TopicAttributes {
                 // An empty policy removes the existing one.
                 self.delivery_policy = TopicDeliveryPolicy::parse(value)?;
                 let policy = self.delivery_policy.as_ref();
-                kept = policy.map_or_else(String::new, TopicDeliveryPolicy::to_text);
+                normalized = policy.map_or_else(String::new, TopicDeliveryPolicy::to_text);
             }
             Name::DisplayName => check_display_name(value)?,
-            Name::Policy => kept = topic_policy::read(value)?,
+            Name::Policy => normalized = topic_policy::read(value)?,
             Name::MaximumMessageSize => {
                 let bounds = TOPIC_MESSAGE_BYTES_MIN..=TOPIC_MESSAGE_BYTES_MAX;
                 self.maximum_message_size_bytes = Some(number(name, value, bounds)?);
@@ -186,7 +186,7 @@ impl TopicAttributes {
             }
             Name::FifoTopic | Name::ContentBasedDeduplication => {
                 let flag = flag(wire_name, value)?;
-                kept = flag.to_string();
+                normalized = flag.to_string();
                 if name == Name::FifoTopic {
                     self.fifo_topic = Some(flag);
                 } else {
@@ -204,7 +204,7 @@ impl TopicAttributes {
                 self.archive_retention_days = archive_days(value)?;
                 if self.archive_retention_days.is_none() {
                     // An empty policy disables the archive.
-                    kept = String::new();
+                    normalized = String::new();
                 }
             }
             // AWS validates the key only when it is used.
@@ -212,7 +212,7 @@ impl TopicAttributes {
             _ if name.is_sample_rate() => drop(number(name, value, 0..=100)?),
             _ => check_role(wire_name, value)?,
         }
-        self.verbatim.insert(wire_name.to_owned(), kept);
+        self.verbatim.insert(wire_name.to_owned(), normalized);
         Ok(())
     }
 
@@ -222,8 +222,8 @@ impl TopicAttributes {
         for (name, value) in &changes.verbatim {
             verbatim.insert(name.clone(), value.clone());
         }
-        let is_kept = |name: &str, value: &str| !value.is_empty() || name == "DisplayName";
-        verbatim.retain(|name, value| is_kept(name, value));
+        let is_retained = |name: &str, value: &str| !value.is_empty() || name == "DisplayName";
+        verbatim.retain(|name, value| is_retained(name, value));
         Self::from_stored(&verbatim)
     }
 

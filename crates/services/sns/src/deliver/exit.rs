@@ -34,7 +34,7 @@ pub struct ExitSettings {
     /// Whether the operator has configured the push platforms' addresses. If so, every push message is sent there.
     pub has_platforms: bool,
     /// Whether copies of sent messages are stored in the outbox.
-    pub keeps_copies: bool,
+    pub stores_copies: bool,
 }
 
 impl Exit {
@@ -76,7 +76,7 @@ impl Exit {
 
     /// Stores a copy of a sent message in the outbox, if that is configured.
     pub(super) async fn store_copy(&self, outbound: &Outbound, entry_info: impl Fn() -> EntryInfo) {
-        if self.settings.keeps_copies
+        if self.settings.stores_copies
             && !matches!(outbound, Outbound::Http(_))
             && let Err(error) = self.outbox.put(&entry_info(), outbound, None).await
         {
@@ -111,7 +111,7 @@ impl Exit {
     /// Applies the endpoint update that a push platform reported.
     async fn note(&self, endpoint: &PlatformEndpoint, fate: &Fate) {
         let note = match fate {
-            Fate::Keep => return,
+            Fate::Unchanged => return,
             Fate::Disable => EndpointNote::Disabled,
             Fate::Replace(token) => EndpointNote::Token(token.clone()),
         };

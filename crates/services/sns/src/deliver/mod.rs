@@ -34,7 +34,7 @@ use tracing::debug;
 use self::dispatch::Dispatcher;
 use self::exit::Exit;
 pub use self::exit::ExitSettings;
-pub(crate) use self::outbox::KEPT as OUTBOX_KEPT;
+pub(crate) use self::outbox::RETENTION as OUTBOX_RETENTION;
 pub(crate) use self::phones::{PhoneMessage, PushOutcome};
 pub use self::signer::NodeSigner;
 use self::statuses::Statuses;

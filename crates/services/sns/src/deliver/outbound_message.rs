@@ -297,16 +297,16 @@ impl DecodedMessage<'_> {
 /// Removes the whitespace outside strings from a JSON document.
 fn on_one_line(document: &[u8]) -> Vec<u8> {
     let (mut is_text, mut is_escaped) = (false, false);
-    let mut kept = document.to_vec();
-    kept.retain(|byte| {
-        let is_kept = is_text || !byte.is_ascii_whitespace();
+    let mut output = document.to_vec();
+    output.retain(|byte| {
+        let is_retained = is_text || !byte.is_ascii_whitespace();
         if *byte == b'"' && !is_escaped {
             is_text = !is_text;
         }
         is_escaped = is_text && *byte == b'\\' && !is_escaped;
-        is_kept
+        is_retained
     });
-    kept
+    output
 }
 
 /// The outcome of a failed lookup, which is retried without counting an attempt.

@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use tracing::{debug, warn};
 
 /// The retention period of an entry.
-pub(crate) const KEPT: Duration = Duration::from_secs(86_400);
+pub(crate) const RETENTION: Duration = Duration::from_secs(86_400);
 /// How often expired entries are removed.
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
 /// Maximum length of the text preview in a listing.
@@ -86,7 +86,7 @@ impl Outbox {
         let entry = entry(entry_info, outbound, not_sent, now);
         let turn = self.turn.acquire().await;
         if !OutboxStore(&self.broker).has_room().await? {
-            let before = now.saturating_sub(KEPT);
+            let before = now.saturating_sub(RETENTION);
             OutboxStore(&self.broker).make_room(millis(before)).await?;
         }
         drop(turn);
@@ -104,10 +104,10 @@ impl Outbox {
         }
     }
 
-    /// Removes entries older than [`KEPT`]. Runs until it is dropped.
+    /// Removes entries older than [`RETENTION`]. Runs until it is dropped.
     pub(super) async fn expire(self) {
         loop {
-            let before = Duration::from_millis(self.broker.now_ms()).saturating_sub(KEPT);
+            let before = Duration::from_millis(self.broker.now_ms()).saturating_sub(RETENTION);
             if let Err(error) = OutboxStore(&self.broker).make_room(millis(before)).await {
                 debug!(%error, "failed to delete expired outbox entries; retrying later");
             }

@@ -334,7 +334,7 @@ where
             biased;
             report = tokio::time::timeout(DELIVERY_TIME_MAX, delivery) => Some(report),
             () = self.abandon.cancelled() => None,
-            never = self.keep_claim() => match never {},
+            never = self.renew_claim() => match never {},
         };
         let Some(report) = report else {
             if !handover.is_open() {
@@ -368,7 +368,7 @@ where
     }
 
     /// Renews the claim while the attempt runs. If it expired, another worker would also send the message.
-    async fn keep_claim(&self) -> Infallible {
+    async fn renew_claim(&self) -> Infallible {
         loop {
             tokio::time::sleep(CLAIM_RENEWED_EVERY).await;
             if let Err(error) = self.inbox.renew(&self.claimed.claim).await {

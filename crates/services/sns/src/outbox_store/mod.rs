@@ -194,8 +194,9 @@ impl OutboxStore<'_> {
             }
             Self::drop_entries(&table, &over).await?;
             if is_full {
-                let kept = |max: u64| max - max / FREED_DIVISOR;
-                let holds = Self::holds(&table, kept(ENTRIES_MAX), kept(BYTES_MAX));
+                let low_watermark = |max: u64| max - max / FREED_DIVISOR;
+                let holds =
+                    Self::holds(&table, low_watermark(ENTRIES_MAX), low_watermark(BYTES_MAX));
                 is_full = holds.await?;
             }
         }

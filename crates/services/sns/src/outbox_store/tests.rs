@@ -80,14 +80,14 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
         }
         put(entry(id, 100 + id, vec![7; 256 * KIB])).await;
     }
-    let kept = lines(&store).await;
+    let retained = lines(&store).await;
     assert!(
-        (50..130).contains(&kept.len()),
+        (50..130).contains(&retained.len()),
         "{} entries remain",
-        kept.len()
+        retained.len()
     );
     let newest: Vec<String> = (10..10 + full).map(|id| format!("line {id}")).collect();
-    assert!(newest.ends_with(&kept), "{kept:?}");
+    assert!(newest.ends_with(&retained), "{retained:?}");
     node.shutdown().await;
 }
 

@@ -76,7 +76,7 @@ impl Log {
         };
         let put = broker.put_records(&self.stream, vec![record]).await?;
         match put.first() {
-            Some(Put::Kept { position, .. }) => Ok(*position),
+            Some(Put::Stored { position, .. }) => Ok(*position),
             _ => Err(RouteError::Unavailable),
         }
     }

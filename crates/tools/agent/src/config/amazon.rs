@@ -18,10 +18,10 @@ const HOST_PREFIXES: [&str; 2] = ["kinesis.", "firehose."];
 
 /// Replaces comments (`//` and `/* */`), which Amazon's agent allows, by spaces. So errors keep their line and column.
 pub(super) fn without_comments(text: &str) -> String {
-    let mut kept = String::with_capacity(text.len());
+    let mut stripped = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find(['"', '/']) {
-        kept.push_str(&rest[..at]);
+        stripped.push_str(&rest[..at]);
         rest = &rest[at..];
         let is_comment = rest.starts_with("//") || rest.starts_with("/*");
         let end = match rest.as_bytes() {
@@ -32,13 +32,13 @@ pub(super) fn without_comments(text: &str) -> String {
         };
         let (part, after) = rest.split_at(end);
         if is_comment {
-            kept.extend(part.chars().map(|c| if c == '\n' { c } else { ' ' }));
+            stripped.extend(part.chars().map(|c| if c == '\n' { c } else { ' ' }));
         } else {
-            kept.push_str(part);
+            stripped.push_str(part);
         }
         rest = after;
     }
-    kept + rest
+    stripped + rest
 }
 
 /// The end of the quoted string with which `text` begins.

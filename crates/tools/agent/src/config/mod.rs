@@ -67,7 +67,7 @@ pub(crate) struct FlowConfig {
     /// On the flow's first run, existing files are read from their end.
     pub(crate) starts_at_end: bool,
     pub(crate) splitter: Splitter,
-    pub(crate) keeps_line_ends: bool,
+    pub(crate) includes_line_ends: bool,
     pub(crate) skip_header_lines: u32,
     pub(crate) conversions: Vec<Conversion>,
     pub(crate) buffer: BufferBounds,
@@ -342,7 +342,7 @@ fn checked_flow(flow: WrittenFlow) -> Result<FlowConfig, String> {
                 record_bytes_max,
             )?,
         },
-        keeps_line_ends: flow.keep_line_ends,
+        includes_line_ends: flow.keep_line_ends,
         skip_header_lines: flow.skip_header_lines,
         conversions: match flow.conversions {
             Some(conversions) => conversions,

@@ -29,7 +29,7 @@ fn minimal_config_uses_defaults() {
     let flow = &config.flows[0];
     assert_eq!(flow.target, Target::Stream("logs".to_owned()));
     assert_eq!(flow.key, KeyRule::Random);
-    assert!(!flow.starts_at_end && !flow.keeps_line_ends);
+    assert!(!flow.starts_at_end && !flow.includes_line_ends);
     assert!(config.describe().contains("/var/log/*.log to stream logs"));
     assert!(!config.describe().contains("word"));
 }
@@ -183,7 +183,7 @@ fn amazon_agent_json_is_parsed() {
     let [one, two] = &config.flows[..] else {
         panic!("{:?}", config.flows)
     };
-    assert!(one.starts_at_end && one.keeps_line_ends && !two.starts_at_end);
+    assert!(one.starts_at_end && one.includes_line_ends && !two.starts_at_end);
     assert_eq!(one.buffer.age, Duration::from_secs(60));
     assert_eq!(
         (two.buffer.age, two.buffer.records),

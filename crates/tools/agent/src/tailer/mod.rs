@@ -349,7 +349,7 @@ impl Tailer {
             return None;
         }
         let key = self.key(source, &data);
-        if self.flow.keeps_line_ends && whole.ends_with(b"\n") {
+        if self.flow.includes_line_ends && whole.ends_with(b"\n") {
             data.push(b'\n');
         }
         let deduplication_id = self.flow.target.is_fifo().then(|| {

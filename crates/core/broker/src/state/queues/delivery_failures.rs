@@ -51,10 +51,10 @@ type Key = (QueueId, PartitionId);
 
 /// The last failures that this node has recorded.
 #[derive(Debug, Default)]
-pub(crate) struct Failures(Mutex<Kept>);
+pub(crate) struct Failures(Mutex<Inner>);
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Inner {
     /// The failure of each queue partition, with its sequence number.
     by_partition: BTreeMap<Key, (u64, DeliveryFailure)>,
     /// The same keys by sequence number, to find the oldest.
@@ -64,17 +64,17 @@ struct Kept {
 
 impl Failures {
     pub(crate) fn note(&self, key: Key, failure: DeliveryFailure) {
-        let mut kept = self.lock();
-        let number = kept.next;
-        kept.next += 1;
-        if let Some((before, _)) = kept.by_partition.insert(key, (number, failure)) {
-            kept.by_number.remove(&before);
+        let mut inner = self.lock();
+        let number = inner.next;
+        inner.next += 1;
+        if let Some((before, _)) = inner.by_partition.insert(key, (number, failure)) {
+            inner.by_number.remove(&before);
         }
-        kept.by_number.insert(number, key);
-        if kept.by_partition.len() > FAILURES_MAX
-            && let Some((_, oldest)) = kept.by_number.pop_first()
+        inner.by_number.insert(number, key);
+        if inner.by_partition.len() > FAILURES_MAX
+            && let Some((_, oldest)) = inner.by_number.pop_first()
         {
-            kept.by_partition.remove(&oldest);
+            inner.by_partition.remove(&oldest);
         }
     }
 
@@ -86,19 +86,19 @@ impl Failures {
 
     /// The last failure of a queue partition.
     pub(crate) fn of(&self, queue: QueueId, partition: PartitionId) -> Option<DeliveryFailure> {
-        let kept = self.lock();
-        let (_, failure) = kept.by_partition.get(&(queue, partition))?;
+        let inner = self.lock();
+        let (_, failure) = inner.by_partition.get(&(queue, partition))?;
         Some(failure.clone())
     }
 
     /// Removes the failures of a partition. They are outdated once another node has been its leader.
     pub(crate) fn forget(&self, partition: PartitionId) {
-        let mut kept = self.lock();
-        kept.by_partition.retain(|(_, of), _| *of != partition);
-        kept.by_number.retain(|_, (_, of)| *of != partition);
+        let mut inner = self.lock();
+        inner.by_partition.retain(|(_, of), _| *of != partition);
+        inner.by_number.retain(|_, (_, of)| *of != partition);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Kept> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Inner> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -153,8 +153,8 @@ mod tests {
         assert_eq!(failures.of(QueueId(1), PartitionId(1)), None);
         assert_eq!(failures.of(QueueId(2), PartitionId(1)), Some(failure(2)));
         failures.forget(PartitionId(1));
-        let kept = failures.lock();
-        assert_eq!((kept.by_partition.len(), kept.by_number.len()), (1, 1));
-        assert!(kept.by_partition.contains_key(&key(max, 2)));
+        let inner = failures.lock();
+        assert_eq!((inner.by_partition.len(), inner.by_number.len()), (1, 1));
+        assert!(inner.by_partition.contains_key(&key(max, 2)));
     }
 }

@@ -67,7 +67,7 @@ pub struct Audience {
     /// Its confirmed subscriptions.
     pub subscriptions: Vec<Arc<Subscription>>,
     attribute_weight: usize,
-    kept: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
+    extension: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
 impl Audience {
@@ -77,7 +77,7 @@ impl Audience {
             topic,
             subscriptions: renewed(None, rows),
             attribute_weight: 0,
-            kept: Arc::default(),
+            extension: Arc::default(),
         }
     }
 
@@ -88,9 +88,9 @@ impl Audience {
 
     /// A value that the caller attaches to the topic. Later versions inherit it as long as the topic stays cached.
     /// Returns `None` if it was created with another type.
-    pub fn kept<T: Clone + Default + Send + Sync + 'static>(&self) -> Option<T> {
-        let kept = self.kept.get_or_init(|| Box::new(T::default()));
-        kept.downcast_ref().cloned()
+    pub fn extension<T: Clone + Default + Send + Sync + 'static>(&self) -> Option<T> {
+        let extension = self.extension.get_or_init(|| Box::new(T::default()));
+        extension.downcast_ref().cloned()
     }
 
     /// The same version of the topic with only some of its subscriptions.
@@ -99,7 +99,7 @@ impl Audience {
             topic: self.topic.clone(),
             subscriptions,
             attribute_weight: self.attribute_weight,
-            kept: self.kept.clone(),
+            extension: self.extension.clone(),
         }
     }
 }
@@ -153,7 +153,7 @@ impl Audiences {
             attribute_weight: subscriptions.iter().map(|one| one.attribute_weight).sum(),
             subscriptions,
             topic: Arc::new(Topic::from_row(row)?),
-            kept: before.map_or_else(Arc::default, |before| before.kept.clone()),
+            extension: before.map_or_else(Arc::default, |before| before.extension.clone()),
         });
         self.put(audience.clone(), version_of);
         Some(audience)

@@ -22,7 +22,7 @@ use crate::backup::payloads::{PayloadId, gap_reason};
 use crate::backup::{BackupError, Captures, Gaps, NO_CUT_WARNING};
 
 /// One hour of backups at the default interval.
-const KEEP_DEFAULT: u32 = 240;
+const RETAINED_BACKUPS_DEFAULT: u32 = 240;
 /// Maximum number of attempts for a backup that restarts because of another writer, damage or a change of the cluster.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -486,7 +486,7 @@ impl Writer {
             .options
             .keep
             .or(inherited)
-            .unwrap_or(KEEP_DEFAULT)
+            .unwrap_or(RETAINED_BACKUPS_DEFAULT)
             .max(1);
         let id = self.base.id + 1;
         let manifest = Manifest {

@@ -108,7 +108,7 @@ impl Node {
         assert_eq!(rows, self.shadow.snapshot(), "and the same rows");
         assert!(rows.is_sorted(), "rows are sorted");
         self.shadow = Partition::restore(self.id, rows).expect("a valid snapshot");
-        self.keep_blocks();
+        self.store_blocks();
         outcomes
             .into_iter()
             .map(|outcome| outcome.kind.expect("a known command"))
@@ -141,7 +141,7 @@ impl Node {
         self.last = Some((proposal, outcomes));
     }
 
-    fn keep_blocks(&mut self) {
+    fn store_blocks(&mut self) {
         for sealed in &self.effects.sealed {
             let records = sealed.records.iter().cloned().collect();
             assert!(

@@ -48,16 +48,16 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     let audience = brokers[0].audience(topic.row.topic).expect("the topic");
     let first = &audience.subscriptions[0].row;
     let before = brokers[2].audience(topic.row.topic).expect("the topic");
-    let kept: Arc<AtomicU64> = before.kept().expect("a new cache entry");
+    let cached: Arc<AtomicU64> = before.extension().expect("a new cache entry");
     let left = brokers[1].unsubscribe(topic.row.topic, first.number, 0);
     left.await.expect("a leader").expect("the resource exists");
     publish(&brokers[2], &topic, 99, "").await;
     // A value that is cached for the topic is preserved across its versions.
     let after = brokers[2].audience(topic.row.topic).expect("the topic");
     assert!(after.topic.row.version > before.topic.row.version);
-    let still: Arc<AtomicU64> = after.kept().expect("the same type");
-    assert!(Arc::ptr_eq(&still, &kept));
-    assert_eq!(after.kept::<Arc<u64>>(), None, "it is of another type");
+    let still: Arc<AtomicU64> = after.extension().expect("the same type");
+    assert!(Arc::ptr_eq(&still, &cached));
+    assert_eq!(after.extension::<Arc<u64>>(), None, "it is of another type");
     let mut last = receive_all(&brokers[0], &queues[1], 1).await;
     assert_eq!(last.pop(), expected(&queues[1], 99..100).pop());
     let deleted = brokers[2].delete_topic(&topic).await;

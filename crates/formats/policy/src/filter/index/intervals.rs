@@ -158,13 +158,13 @@ mod tests {
             far in prop::collection::vec((any::<i64>(), any::<i64>()), 0..4),
         ) {
             let mut intervals = Intervals::default();
-            let mut kept = Vec::new();
+            let mut stored = Vec::new();
             let far = far.into_iter().map(|(low, high)| (low % UNITS_MAX, high % UNITS_MAX, true));
             for (number, (low, high, stays)) in ranges.into_iter().chain(far).enumerate() {
                 let posting = Posting(number as u32);
                 intervals.insert(low, high, posting);
                 if stays {
-                    kept.push((low, high, posting));
+                    stored.push((low, high, posting));
                 } else {
                     intervals.remove(low, high, posting);
                 }
@@ -175,14 +175,14 @@ mod tests {
                 intervals.collect(number, &mut found);
                 let mut found = found.postings;
                 found.sort_unstable();
-                let wanted: Vec<Posting> = kept
+                let wanted: Vec<Posting> = stored
                     .iter()
                     .filter(|(low, high, _)| *low <= number && number <= *high)
                     .map(|(_, _, posting)| *posting)
                     .collect();
                 prop_assert_eq!(found, wanted);
             }
-            for (low, high, posting) in kept {
+            for (low, high, posting) in stored {
                 intervals.remove(low, high, posting);
             }
             prop_assert!(intervals.nodes.is_empty() && intervals.postings.is_empty());

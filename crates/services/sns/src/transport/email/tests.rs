@@ -48,11 +48,11 @@ impl MailServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let mails = Mails::default();
-        let kept = Arc::clone(&mails);
+        let received = Arc::clone(&mails);
         let task = tokio::spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                let (manner, mails) = (manner.clone(), Arc::clone(&kept));
+                let (manner, mails) = (manner.clone(), Arc::clone(&received));
                 tokio::spawn(async move {
                     let _ = serve(stream, manner, mails).await;
                 });

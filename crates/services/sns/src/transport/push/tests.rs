@@ -168,11 +168,11 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
     );
 
     for (said, verdict, fate) in [
-        ("stale", Verdict::Delivered, Fate::Keep),
+        ("stale", Verdict::Delivered, Fate::Unchanged),
         ("gone", Verdict::Never, Fate::Disable),
-        ("bad", Verdict::Never, Fate::Keep),
-        ("many", Verdict::Retry, Fate::Keep),
-        ("down", Verdict::Retry, Fate::Keep),
+        ("bad", Verdict::Never, Fate::Unchanged),
+        ("many", Verdict::Retry, Fate::Unchanged),
+        ("down", Verdict::Retry, Fate::Unchanged),
     ] {
         let report = send(&push, &with(plain(said))).await;
         assert_eq!((report.verdict, report.fate), (verdict, fate), "{said}");
@@ -253,11 +253,11 @@ async fn adm_sends_required_headers_and_updates_device_token() {
         ..PushCredentials::default()
     };
     for (said, verdict, fate) in [
-        ("hello", Verdict::Delivered, Fate::Keep),
+        ("hello", Verdict::Delivered, Fate::Unchanged),
         ("moved", Verdict::Delivered, Fate::Replace("new".to_owned())),
         ("gone", Verdict::Never, Fate::Disable),
-        ("bad", Verdict::Never, Fate::Keep),
-        ("many", Verdict::Retry, Fate::Keep),
+        ("bad", Verdict::Never, Fate::Unchanged),
+        ("many", Verdict::Retry, Fate::Unchanged),
     ] {
         let mut message = message("ADM", credentials.clone(), plain(said));
         message.attributes = reserved(&[("ADM.TTL", "60")]);
@@ -322,14 +322,14 @@ async fn apns_token_auth_uses_one_connection() {
     };
     let with = |text| message("APNS", credentials.clone(), text);
     for (said, verdict, fate) in [
-        ("hello", Verdict::Delivered, Fate::Keep),
+        ("hello", Verdict::Delivered, Fate::Unchanged),
         ("gone", Verdict::Never, Fate::Disable),
         ("bad device", Verdict::Never, Fate::Disable),
         ("other app", Verdict::Never, Fate::Disable),
-        ("bad", Verdict::Never, Fate::Keep),
-        ("many", Verdict::Retry, Fate::Keep),
-        ("down", Verdict::Retry, Fate::Keep),
-        ("stale", Verdict::Never, Fate::Keep),
+        ("bad", Verdict::Never, Fate::Unchanged),
+        ("many", Verdict::Retry, Fate::Unchanged),
+        ("down", Verdict::Retry, Fate::Unchanged),
+        ("stale", Verdict::Never, Fate::Unchanged),
     ] {
         let report = send(&push, &with(plain(said))).await;
         assert_eq!((report.verdict, report.fate), (verdict, fate), "{said}");

@@ -106,7 +106,7 @@ fn of_records() -> Responses {
             Response::PutRecords(PutRecordsResponse {
                 failed_record_count: 2,
                 records: vec![
-                    PutRecordsResultEntry::kept(ShardId(0), number(8)),
+                    PutRecordsResultEntry::succeeded(ShardId(0), number(8)),
                     PutRecordsResultEntry::failed(throttled),
                     PutRecordsResultEntry::failed(failure),
                 ],

@@ -21,10 +21,10 @@ const DEDUPLICATING: TopicFacts = TopicFacts {
 
 fn publish(members: &[(&str, &str)]) -> String {
     let base = [("TopicArn", TOPIC), ("Message", "m")];
-    let kept = base
+    let retained = base
         .iter()
         .filter(|(name, _)| !members.iter().any(|(given, _)| given == name));
-    let all: Vec<(&str, &str)> = kept.chain(members).copied().collect();
+    let all: Vec<(&str, &str)> = retained.chain(members).copied().collect();
     said("Publish", &all)
 }
 

@@ -15,11 +15,14 @@ fn violation(value: &str, path: &str, constraint: &str) -> String {
 
 /// The recorded request without a member.
 fn without(body: &str, member: &str) -> String {
-    let kept = |pair: &&str| {
+    let retained = |pair: &&str| {
         let key = pair.split('=').next().unwrap_or("");
         key != member && !key.starts_with(&format!("{member}."))
     };
-    body.split('&').filter(kept).collect::<Vec<_>>().join("&")
+    body.split('&')
+        .filter(retained)
+        .collect::<Vec<_>>()
+        .join("&")
 }
 
 #[test]
@@ -103,7 +106,7 @@ fn nested_required_members_are_checked() {
         )],
     );
     for missing in [&members[1..2], &members[2..3]] {
-        let kept = [&members[..1], missing].concat();
+        let retained = [&members[..1], missing].concat();
         let member = if missing[0].0.ends_with("Id") {
             "message"
         } else {
@@ -111,7 +114,7 @@ fn nested_required_members_are_checked() {
         };
         let path = format!("publishBatchRequestEntries.1.member.{member}");
         let expected = violation("null", &path, "Member must not be null");
-        assert_eq!(said("PublishBatch", &kept), expected);
+        assert_eq!(said("PublishBatch", &retained), expected);
     }
 }
 

@@ -13,7 +13,7 @@ use crate::log::expiry;
 
 /// Consecutive positions `[first, end)` of one tenant that were sent in the same second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct KeptRun {
+pub(super) struct SendTimeRun {
     pub(super) first: u64,
     pub(super) end: u64,
     pub(super) quantum: u64,
@@ -22,13 +22,13 @@ pub(super) struct KeptRun {
 
 /// The runs, indexed by position and by time.
 #[derive(Default)]
-pub(super) struct KeptTimes {
-    by_position: BTreeMap<u64, KeptRun>,
+pub(super) struct OriginalSendTimes {
+    by_position: BTreeMap<u64, SendTimeRun>,
     /// (second, first position)
     by_time: BTreeSet<(u64, u64)>,
 }
 
-impl KeptTimes {
+impl OriginalSendTimes {
     /// Adds the newest message of the log, sent in second `quantum`.
     pub(super) fn push(&mut self, quantum: u64, position: u64, tenant: TenantId) {
         if let Some(mut last) = self.by_position.last_entry() {
@@ -38,7 +38,7 @@ impl KeptTimes {
                 return;
             }
         }
-        self.insert(KeptRun {
+        self.insert(SendTimeRun {
             first: position,
             end: position + 1,
             quantum,
@@ -46,13 +46,13 @@ impl KeptTimes {
         });
     }
 
-    pub(super) fn insert(&mut self, run: KeptRun) {
+    pub(super) fn insert(&mut self, run: SendTimeRun) {
         self.by_time.insert((run.quantum, run.first));
         self.by_position.insert(run.first, run);
     }
 
     /// Removes the run that expires first, if its retention has ended at `at`.
-    pub(super) fn pop_expired(&mut self, at: Timestamp, retention_ms: u64) -> Option<KeptRun> {
+    pub(super) fn pop_expired(&mut self, at: Timestamp, retention_ms: u64) -> Option<SendTimeRun> {
         self.next_expiry(retention_ms).filter(|due| *due <= at)?;
         let (_, first) = self.by_time.pop_first()?;
         self.by_position.remove(&first)
@@ -75,7 +75,7 @@ impl KeptTimes {
         }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = KeptRun> + '_ {
+    pub(super) fn iter(&self) -> impl Iterator<Item = SendTimeRun> + '_ {
         self.by_position.values().copied()
     }
 }

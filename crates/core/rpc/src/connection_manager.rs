@@ -20,7 +20,7 @@ use crate::proto::Verdict;
 use crate::relay::Tunnel;
 
 /// The task that connects and reconnects to one peer.
-pub(crate) struct Keeper {
+pub(crate) struct ConnectionManager {
     pub(crate) status: Arc<Status>,
     pub(crate) options: PeerOptions,
     pub(crate) peers: WeakPeers,
@@ -28,7 +28,7 @@ pub(crate) struct Keeper {
     pub(crate) redial: Arc<Notify>,
 }
 
-impl Drop for Keeper {
+impl Drop for ConnectionManager {
     /// Wakes the callers that are waiting for a dial.
     fn drop(&mut self) {
         self.status.set_current(None);
@@ -36,7 +36,7 @@ impl Drop for Keeper {
     }
 }
 
-impl Keeper {
+impl ConnectionManager {
     /// Runs until its task is aborted.
     pub(crate) async fn run(self) {
         let (mut backoff, mut direct_retry) = (Duration::ZERO, DIRECT_RETRY_MIN);

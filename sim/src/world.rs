@@ -343,7 +343,7 @@ impl World {
                     ahead_ms: group
                         .read(|p| p.last_applied_at())
                         .millis_since(crate::machine::true_time()),
-                    leads_by_vote: group.leads_by_vote(),
+                    leads_by_vote: group.leader_vote(),
                     state,
                 });
             }

@@ -14,7 +14,7 @@ use crate::net::MachineId;
 #[derive(Default)]
 pub(super) struct Leaders {
     /// The leader's machine and boot count, by partition and vote.
-    led: BTreeMap<(PartitionId, u64, NodeId), (MachineId, u64)>,
+    winners: BTreeMap<(PartitionId, u64, NodeId), (MachineId, u64)>,
 }
 
 impl Invariant for Leaders {
@@ -34,7 +34,10 @@ impl Invariant for Leaders {
             return Ok(());
         };
         let now = (*machine, *boot);
-        let first = *self.led.entry((*partition, *term, *node)).or_insert(now);
+        let first = *self
+            .winners
+            .entry((*partition, *term, *node))
+            .or_insert(now);
         if first == now {
             return Ok(());
         }

@@ -186,13 +186,14 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
 
 /// How long a cluster in this state may take to settle before its findings are reported.
 fn wait_limit(status: &Status, report: &Report) -> Duration {
-    let is_led = status.readiness.ready && report.partition_count == report.partitions.len();
+    let has_all_leaders =
+        status.readiness.ready && report.partition_count == report.partitions.len();
     let is_replicated = !status.partitions.iter().any(|p| p.under_replicated);
     let mut health = report.members.iter().filter_map(|m| m.health.as_ref());
-    let is_settled = is_led && is_replicated && health.all(|h| h.unready_reason.is_none());
+    let is_settled = has_all_leaders && is_replicated && health.all(|h| h.unready_reason.is_none());
     if status.members.iter().all(Member::is_up) && !is_settled {
         UNSETTLED_ALL_UP_MAX
-    } else if is_led {
+    } else if has_all_leaders {
         Duration::ZERO
     } else {
         UNSETTLED_MAX

@@ -16,14 +16,14 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A preferred leader regains its partitions after it has been up for this many checks.
 const ROUNDS_BEFORE_HANDING_BACK: u32 = 3;
 /// A new leader retains a partition for at least this many checks.
-const ROUNDS_LED_MIN: u32 = 2;
+const LEADER_CHECKS_MIN: u32 = 2;
 /// Maximum number of transfers in one check, because each briefly interrupts the partition's clients.
 const HANDED_OVER_AT_ONCE: usize = 4;
 
 /// Runs until the node stops.
 pub async fn balance_leaders(router: Router) {
     let mut rounds_up: BTreeMap<NodeId, u32> = BTreeMap::new();
-    let mut rounds_led: BTreeMap<PartitionId, u32> = BTreeMap::new();
+    let mut checks_as_leader: BTreeMap<PartitionId, u32> = BTreeMap::new();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         for node in router
@@ -41,14 +41,14 @@ pub async fn balance_leaders(router: Router) {
             return;
         }
         router.replicas().set_passive(router.passive());
-        let mut led = router.hosted();
-        led.retain(|group| group.is_leader());
-        rounds_led = led
+        let mut leader_groups = router.hosted();
+        leader_groups.retain(|group| group.is_leader());
+        checks_as_leader = leader_groups
             .iter()
             .map(|group| {
                 (
                     group.id(),
-                    rounds_led
+                    checks_as_leader
                         .get(&group.id())
                         .map_or(0, |rounds| rounds.saturating_add(1)),
                 )
@@ -56,14 +56,15 @@ pub async fn balance_leaders(router: Router) {
             .collect();
         // The previous leader may be full or stopping, which this node learns only from its next probe.
         let is_passive = router.passive().contains(&router.node());
-        led.retain(|group| is_passive || rounds_led[&group.id()] >= ROUNDS_LED_MIN);
+        leader_groups
+            .retain(|group| is_passive || checks_as_leader[&group.id()] >= LEADER_CHECKS_MIN);
         let is_isolated = router.members().isolated().contains(&router.node());
         let limit = if router.is_disk_full() || is_isolated {
-            led.len()
+            leader_groups.len()
         } else {
             HANDED_OVER_AT_ONCE
         };
-        let due = led
+        let due = leader_groups
             .iter()
             .filter_map(|group| Some((group, successor(&router, group, &rounds_up)?)));
         for (group, successor) in due.take(limit) {

@@ -88,8 +88,8 @@ pub(crate) fn successors(router: &Router, group: &Group) -> Vec<NodeId> {
 /// changed.
 pub async fn hand_all_over(router: &Router) -> usize {
     let hosted = router.hosted();
-    let led = hosted.iter().filter(|group| group.is_leader());
-    let handed = led.map(|group| async move {
+    let leader_groups = hosted.iter().filter(|group| group.is_leader());
+    let handed = leader_groups.map(|group| async move {
         let Some(successor) = successors(router, group).into_iter().next() else {
             return false;
         };
@@ -189,7 +189,7 @@ pub(crate) async fn handle_transfer_leader(
 ) -> Result<Bytes, RemoteError> {
     let request = proto::HandOverRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
-    let error = match router.route(partition).and_then(|r| r.led_group()) {
+    let error = match router.route(partition).and_then(|r| r.leader_group()) {
         Some(group) => begin(router, &group, NodeId(request.to)).await.err(),
         None => Some(format!(
             "{} is no longer the leader of {partition}; try again",

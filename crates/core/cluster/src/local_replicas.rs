@@ -228,7 +228,10 @@ pub(crate) async fn handle_release(
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
     let (partition, from) = (peer_request.partition, peer_request.from);
-    let released = match router.route(partition).and_then(|route| route.led_group()) {
+    let released = match router
+        .route(partition)
+        .and_then(|route| route.leader_group())
+    {
         // A deposed leader must not confirm the removal. `read_index` fails on such a leader.
         Some(group) if group.read_index().await.is_ok() => {
             let status = group.status();

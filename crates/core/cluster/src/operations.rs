@@ -336,8 +336,8 @@ impl Operator {
     /// Like [`Self::ensure_no_change`], but a dead member can be removed or replaced while its partitions are being
     /// repaired.
     fn expect_removable(&self, report: &ClusterReport, node: NodeId) -> Outcome<()> {
-        let all_led = report.partitions.len() == report.partition_count;
-        if all_led && self.cluster.state.health.dead().contains(&node) {
+        let all_have_leaders = report.partitions.len() == report.partition_count;
+        if all_have_leaders && self.cluster.state.health.dead().contains(&node) {
             return self.expect_no_operation(report);
         }
         self.expect_no_change(report)

@@ -181,10 +181,10 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
     let (router, state) = (&cluster.router, &cluster.state);
     let space = (state.space)(&state.data_dir).ok();
     let hosted = router.hosted();
-    let led = hosted.iter().filter(|group| group.is_leader());
-    let led = led.map(|group| {
+    let leader_groups = hosted.iter().filter(|group| group.is_leader());
+    let leader_groups = leader_groups.map(|group| {
         let status = group.status();
-        proto::LedPartition {
+        proto::LeaderReport {
             partition: status.partition.0,
             term: status.term,
             voters: status.voters.iter().map(|n| n.0).collect(),
@@ -203,7 +203,7 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
         version: own_version().to_owned(),
         disk_free_bytes: space.map_or(0, |s| s.free_bytes),
         disk_total_bytes: space.map_or(0, |s| s.total_bytes),
-        led: led.collect(),
+        leader_partitions: leader_groups.collect(),
         format: levada_engine::FORMAT,
         dropped: recently_dropped(router),
         failed_tasks: router
@@ -348,25 +348,25 @@ fn add_reply(
     clock_ahead_ms: i64,
     clock_error_ms: u64,
 ) -> NodeReport {
-    for led in reply.led {
-        let lag = led
+    for partition in reply.leader_partitions {
+        let lag = partition
             .matched
             .iter()
-            .map(|(n, m)| (NodeId(*n), led.last_log_index.saturating_sub(*m)));
+            .map(|(n, m)| (NodeId(*n), partition.last_log_index.saturating_sub(*m)));
         let found = PartitionReport {
             leader: NodeId(reply.node),
-            term: led.term,
-            voters: led.voters.into_iter().map(NodeId).collect(),
-            learners: led.learners.into_iter().map(NodeId).collect(),
-            settled: led.settled,
+            term: partition.term,
+            voters: partition.voters.into_iter().map(NodeId).collect(),
+            learners: partition.learners.into_iter().map(NodeId).collect(),
+            settled: partition.settled,
             lag: lag.collect(),
-            bytes_per_s: led.bytes_per_s,
-            stored_bytes: led.stored_bytes,
+            bytes_per_s: partition.bytes_per_s,
+            stored_bytes: partition.stored_bytes,
         };
         // A deposed leader may still report itself as the leader. The highest term wins.
-        let known = partitions.get(&PartitionId(led.partition));
+        let known = partitions.get(&PartitionId(partition.partition));
         if known.is_none_or(|known| known.term < found.term) {
-            partitions.insert(PartitionId(led.partition), found);
+            partitions.insert(PartitionId(partition.partition), found);
         }
     }
     NodeReport {

@@ -47,8 +47,8 @@ impl Readiness {
     /// Whether this node leads a partition without a reachable majority of voters. It then remains the leader, but
     /// commits nothing.
     fn leads_a_minority(&self, route: &Route) -> bool {
-        let led = route.led_group();
-        led.is_some_and(|group| !self.router.has_majority(&group.status().voters))
+        let leader_group = route.leader_group();
+        leader_group.is_some_and(|group| !self.router.has_majority(&group.status().voters))
     }
 
     /// Checks that the node can serve clients, and that the cluster could lose another node with its disk. Every

@@ -80,8 +80,8 @@ impl Work<'_> {
     }
 
     fn load_of(&self, node: NodeId) -> u64 {
-        let led = self.leaders.iter().filter(|(_, leader)| **leader == node);
-        led.map(|(partition, _)| self.load(*partition)).sum()
+        let partitions = self.leaders.iter().filter(|(_, leader)| **leader == node);
+        partitions.map(|(partition, _)| self.load(*partition)).sum()
     }
 
     /// The node with the highest load, if it counts as busy.

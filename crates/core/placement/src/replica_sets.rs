@@ -424,11 +424,11 @@ mod tests {
             let sets = plan(&members, &empty(partitions), 3);
             let all: BTreeSet<NodeId> = members.keys().copied().collect();
             let leaders = plan_leaders(&sets, &BTreeMap::new(), &all);
-            let led = |leaders: &BTreeMap<PartitionId, NodeId>, node: NodeId| {
+            let leader_count = |leaders: &BTreeMap<PartitionId, NodeId>, node: NodeId| {
                 leaders.values().filter(|leader| **leader == node).count()
             };
-            let led_by: Vec<usize> = all.iter().map(|node| led(&leaders, *node)).collect();
-            prop_assert!(is_even(&led_by), "{:?}", led_by);
+            let leader_counts: Vec<usize> = all.iter().map(|node| leader_count(&leaders, *node)).collect();
+            prop_assert!(is_even(&leader_counts), "{:?}", leader_counts);
             prop_assert!(leaders.iter().all(|(p, leader)| sets[p].contains(leader)));
             prop_assert_eq!(&plan_leaders(&sets, &leaders, &all), &leaders);
             members.insert(NodeId(99), Candidate { zone: "z0".into(), takes: true });
@@ -437,7 +437,7 @@ mod tests {
             let then = plan_leaders(&joined, &leaders, &all);
             let changed = then.iter().filter(|(p, leader)| leaders[p] != **leader).count();
             let lost = leaders.iter().filter(|(p, leader)| !joined[p].contains(leader)).count();
-            prop_assert!(changed <= lost + led(&then, NodeId(99)) + count, "{changed} of {lost}");
+            prop_assert!(changed <= lost + leader_count(&then, NodeId(99)) + count, "{changed} of {lost}");
         }
     }
 

@@ -101,7 +101,7 @@ impl GroupStatus {
 
 /// A partition's leader and term, as known to one replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lead {
+pub struct Leadership {
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
     /// The term of the last vote that this replica has persisted.
@@ -232,7 +232,7 @@ impl Group {
 
     /// The term and node of this replica's vote, if it considers itself the leader. Votes within a term are ordered by
     /// node, so a second node can win an election in the same term. The first then commits nothing more.
-    pub fn leads_by_vote(&self) -> Option<(u64, NodeId)> {
+    pub fn leader_vote(&self) -> Option<(u64, NodeId)> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
         m.state
@@ -257,11 +257,11 @@ impl Group {
         term != 0 && term == self.replaced_term.load(Ordering::Acquire)
     }
 
-    fn lead_of(&self, metrics: &RaftServerMetrics<TypeConfig>) -> Lead {
+    fn leadership_in(&self, metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
         let term = metrics.vote.leader_id.term;
         let leader = leader_of(metrics.id, metrics.current_leader, metrics.state);
         // Another node may win an election in the same term.
-        Lead {
+        Leadership {
             leader: leader.filter(|leader| leader.0 != metrics.id || !self.is_replaced(term)),
             term,
         }
@@ -269,8 +269,8 @@ impl Group {
 
     /// Whether this node is the leader and has applied everything that earlier leaders committed. Only then is its
     /// state current.
-    pub fn leads_with_all_applied(&self) -> bool {
-        let own = self.leads_by_vote();
+    pub fn is_caught_up_leader(&self) -> bool {
+        let own = self.leader_vote();
         // Compares the whole vote, because another node may have been the leader earlier in the same term.
         own.is_some() && self.applied.last_vote() == own
     }
@@ -288,28 +288,30 @@ impl Group {
     }
 
     /// The leader and the term, as known to this replica.
-    pub fn lead(&self) -> Lead {
+    pub fn lead(&self) -> Leadership {
         // Uses the same watch as `leadership_changed`, so that a caller woken by a change sees it here.
-        self.lead_of(&self.raft.server_metrics().borrow_watched())
+        self.leadership_in(&self.raft.server_metrics().borrow_watched())
     }
 
     /// Waits until the known leader differs from `previous`, and returns it.
     #[boxed]
     pub async fn leader_changed(&self, than: Option<NodeId>) -> Option<NodeId> {
-        self.lead_until(|lead| lead.leader != than).await.leader
+        self.wait_for_leadership(|lead| lead.leader != than)
+            .await
+            .leader
     }
 
     /// Waits until the leader or the term differs from `previous`, and returns both.
     #[boxed]
-    pub async fn lead_changed(&self, than: Lead) -> Lead {
-        self.lead_until(|lead| lead != than).await
+    pub async fn lead_changed(&self, than: Leadership) -> Leadership {
+        self.wait_for_leadership(|lead| lead != than).await
     }
 
-    async fn lead_until(&self, is_other: impl Fn(Lead) -> bool) -> Lead {
+    async fn wait_for_leadership(&self, is_other: impl Fn(Leadership) -> bool) -> Leadership {
         let mut metrics = self.raft.server_metrics();
         loop {
             let replaced = self.replaced.notified();
-            let now = self.lead_of(&metrics.borrow_watched());
+            let now = self.leadership_in(&metrics.borrow_watched());
             if is_other(now) {
                 return now;
             }
@@ -457,8 +459,8 @@ impl Group {
     /// group and serves no other purpose. Called on every heartbeat tick, so the timer starts two ticks after the last
     /// heartbeat, before the minimum election timeout.
     pub(crate) fn watch_for_elections(&self) {
-        let is_led = self.heard_leader.swap(false, Ordering::Relaxed) || self.is_leader();
-        self.raft.runtime_config().tick(!is_led);
+        let has_leader = self.heard_leader.swap(false, Ordering::Relaxed) || self.is_leader();
+        self.raft.runtime_config().tick(!has_leader);
     }
 
     /// Cancels the backoff that follows a failure to send to a member.

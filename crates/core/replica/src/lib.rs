@@ -44,7 +44,7 @@ pub use commit_guard::{CommitStatus, KnownCommits};
 pub use config::{ReplicaOptions, TypeConfig};
 pub use detail::GroupDetail;
 pub use group::{
-    Events, Group, GroupStatus, Lead, Pending, ProposeError, RowChanges, RowKey, RowWatch,
+    Events, Group, GroupStatus, Leadership, Pending, ProposeError, RowChanges, RowKey, RowWatch,
     WriteBarrier,
 };
 pub use host::{Blocking, Host, Started};

@@ -227,7 +227,7 @@ pub struct ReportReply {
     #[prost(uint64, tag = "5")]
     pub disk_total_bytes: u64,
     #[prost(message, repeated, tag = "6")]
-    pub led: ::prost::alloc::vec::Vec<LedPartition>,
+    pub leader_partitions: ::prost::alloc::vec::Vec<LeaderReport>,
     /// the newest partition format that it supports; 0 means format 1
     #[prost(uint32, tag = "7")]
     pub format: u32,
@@ -338,7 +338,7 @@ pub struct DroppedRecords {
     pub last_age_ms: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LedPartition {
+pub struct LeaderReport {
     #[prost(uint32, tag = "1")]
     pub partition: u32,
     #[prost(uint64, tag = "2")]
@@ -391,23 +391,23 @@ pub struct StandingReply {
     pub removed_at: u64,
 }
 /// Long poll for the partitions that a member leads, sent by a node that lacks a replica of some partition. Returns
-/// immediately if the list has changed since `known`, otherwise when it changes or after a timeout.
+/// immediately if the list has changed since `known_version`, otherwise when it changes or after a timeout.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LedRequest {
+pub struct LeadershipRequest {
     #[prost(uint64, tag = "1")]
-    pub known: u64,
+    pub known_version: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LedReply {
+pub struct LeadershipReply {
     #[prost(uint64, tag = "1")]
     pub node: u64,
     #[prost(uint64, tag = "2")]
-    pub now: u64,
+    pub version: u64,
     #[prost(message, repeated, tag = "3")]
-    pub led: ::prost::alloc::vec::Vec<Led>,
+    pub leader_partitions: ::prost::alloc::vec::Vec<Leadership>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Led {
+pub struct Leadership {
     #[prost(uint32, tag = "1")]
     pub partition: u32,
     #[prost(uint64, tag = "2")]

@@ -13,7 +13,7 @@ use crate::Router;
 pub struct CatalogRounds {
     router: Router,
     changes: watch::Receiver<u64>,
-    led: watch::Receiver<u64>,
+    leadership: watch::Receiver<u64>,
 }
 
 impl Router {
@@ -22,7 +22,7 @@ impl Router {
         CatalogRounds {
             router: self.clone(),
             changes: self.catalog_changes(),
-            led: self.led_changes(),
+            leadership: self.leadership_changes(),
         }
     }
 }
@@ -32,7 +32,7 @@ impl CatalogRounds {
     /// should therefore do the work.
     pub fn begin(&mut self) -> bool {
         self.changes.mark_unchanged();
-        self.led.mark_unchanged();
+        self.leadership.mark_unchanged();
         self.router.catalog().group().leader() == Some(self.router.node())
     }
 
@@ -41,7 +41,7 @@ impl CatalogRounds {
     pub async fn next(&mut self, pause_max: Duration) {
         tokio::select! {
             _ = tokio::time::timeout(pause_max, self.changes.changed()) => {}
-            _ = self.led.changed() => {}
+            _ = self.leadership.changed() => {}
         }
     }
 }

@@ -142,7 +142,9 @@ pub(crate) async fn handle_block_counts(
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
     let request = BlockCountsRequest::decode(peer_request.body).map_err(method::malformed)?;
-    let group = router.led_and_current(peer_request.partition).await?;
+    let group = router
+        .confirmed_leader_group(peer_request.partition)
+        .await?;
     let count = |name: &FetchBlockRequest| {
         let block = BlockRef {
             queue: QueueId(name.queue),

@@ -23,44 +23,50 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Tracks which partitions the member at `address` leads, until this node stops or the member leaves.
 pub async fn follow_leaders(router: Router, address: String) {
     let mut partial = router.is_partial();
-    let mut known = 0;
+    let mut known_version = 0;
     loop {
         // Cannot fail: `router` owns the sender.
         let _ = partial.wait_for(|partial| *partial).await;
-        let body = proto::LedRequest { known }.encode_to_vec().into();
+        let body = proto::LeadershipRequest { known_version }
+            .encode_to_vec()
+            .into();
         let peer = router.members().peers().get(&address);
         let reply = peer
-            .call(Class::Request, method::LED, 0, body, ASK_TIMEOUT)
+            .call(Class::Request, method::LEADERSHIP, 0, body, ASK_TIMEOUT)
             .await;
-        match reply.map(proto::LedReply::decode) {
+        match reply.map(proto::LeadershipReply::decode) {
             Ok(Ok(reply)) => {
-                known = reply.now;
+                known_version = reply.version;
                 apply(&router, &reply);
                 tokio::time::sleep(PAUSE).await;
             }
             _ => {
-                known = 0;
+                known_version = 0;
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
     }
 }
 
-fn apply(router: &Router, reply: &proto::LedReply) {
+fn apply(router: &Router, reply: &proto::LeadershipReply) {
     let node = NodeId(reply.node);
-    let led: BTreeMap<u32, &proto::Led> = reply.led.iter().map(|l| (l.partition, l)).collect();
+    let leadership: BTreeMap<u32, &proto::Leadership> = reply
+        .leader_partitions
+        .iter()
+        .map(|l| (l.partition, l))
+        .collect();
     for route in router.routes() {
-        match led.get(&route.partition().0) {
-            Some(led) => route.location.set_leader(node, led.term),
+        match leadership.get(&route.partition().0) {
+            Some(leadership) => route.location.set_leader(node, leadership.term),
             None => route.location.clear_leader(node),
         };
-        if let Some(led) = led
+        if let Some(leadership) = leadership
             .get(&route.partition().0)
             .filter(|_| route.group().is_none())
         {
             router
                 .loads()
-                .set_reported(route.partition(), led.bytes_per_s);
+                .set_reported(route.partition(), leadership.bytes_per_s);
         }
     }
 }
@@ -70,25 +76,25 @@ pub(crate) async fn handle_leadership_request(
     router: &Router,
     body: Bytes,
 ) -> Result<Bytes, RemoteError> {
-    let request = proto::LedRequest::decode(body).map_err(malformed)?;
-    let mut led = router.led_changes();
-    let changed = led.wait_for(|now| *now != request.known);
+    let request = proto::LeadershipRequest::decode(body).map_err(malformed)?;
+    let mut leadership = router.leadership_changes();
+    let changed = leadership.wait_for(|version| *version != request.known_version);
     // After a timeout, the unchanged list is returned.
     let _ = tokio::time::timeout(LONG_POLL_TIMEOUT, changed).await;
-    let now = *router.led_changes().borrow();
+    let version = *router.leadership_changes().borrow();
     let hosted = router.hosted();
-    let led = hosted
+    let leadership = hosted
         .iter()
         .filter(|group| group.leader() == Some(router.node()))
-        .map(|group| proto::Led {
+        .map(|group| proto::Leadership {
             partition: group.id().0,
             term: group.status().term,
             bytes_per_s: router.loads().of(group.id()),
         });
-    let reply = proto::LedReply {
+    let reply = proto::LeadershipReply {
         node: router.node().0,
-        now,
-        led: led.collect(),
+        version,
+        leader_partitions: leadership.collect(),
     };
     Ok(reply.encode_to_vec().into())
 }

@@ -109,8 +109,11 @@ impl Router {
     /// # Errors
     /// The error to return to the caller.
     #[boxed]
-    pub async fn led_and_current(&self, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
-        let group = self.route(partition).and_then(|route| route.led_group());
+    pub async fn confirmed_leader_group(
+        &self,
+        partition: PartitionId,
+    ) -> Result<Arc<Group>, RemoteError> {
+        let group = self.route(partition).and_then(|route| route.leader_group());
         let group = group.ok_or_else(not_leader)?;
         let index = group.read_index().await.map_err(|_| not_leader())?;
         if group.wait_applied(index, ATTEMPT_TIMEOUT).await {

@@ -24,7 +24,7 @@ pub const HAND_OVER: u32 = 72;
 /// Returns whether a node is still a member.
 pub const STANDING: u32 = 73;
 /// A long poll for the partitions that a member leads.
-pub const LED: u32 = 74;
+pub const LEADERSHIP: u32 = 74;
 /// Returns whether the caller may delete its replica of a partition.
 pub const RELEASE: u32 = 75;
 /// Waits until a queue has messages.

@@ -165,7 +165,7 @@ impl Route {
     }
 
     /// The local replica, if it is the leader.
-    pub fn led_group(&self) -> Option<Arc<Group>> {
+    pub fn leader_group(&self) -> Option<Arc<Group>> {
         self.group().filter(|group| group.is_leader())
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Fuse, FusedFuture as _, FutureExt as _};
-use levada_replica::{Group, Lead, Pending};
+use levada_replica::{Group, Leadership, Pending};
 use levada_types::{PartitionId, Timestamp};
 use tokio::time::Instant;
 
@@ -24,7 +24,7 @@ const ARRIVALS_OVERLAP: Duration = Duration::from_secs(5);
 /// Runs as long as the node has a replica of the partition.
 pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let partition = group.id();
-    let mut known = Lead::default();
+    let mut known = Leadership::default();
     let mut ticked = Instant::now();
     let mut overlap_ends = Instant::now();
     // Runs concurrently with other events: a tick takes as long as a commit, or a second if there is no leader.
@@ -85,7 +85,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
             () = &mut ticking => {}
             lead = &mut lead_changed => {
                 if [known.leader, lead.leader].contains(&Some(router.node())) {
-                    router.shared.led.send_modify(|led| *led = led.wrapping_add(1));
+                    router.shared.leadership.send_modify(|version| *version = version.wrapping_add(1));
                     router.catalog().row_changes().request_rescan();
                     overlap_ends = Instant::now() + ARRIVALS_OVERLAP;
                 }

@@ -26,7 +26,9 @@ impl Router {
             method::FETCH_BLOCK => fetch_block(self, peer_request).await,
             method::BLOCK_COUNTS => crate::full_disk::handle_block_counts(self, peer_request).await,
             method::SPARE => spare(self).await,
-            method::LED => leader_gossip::handle_leadership_request(self, peer_request.body).await,
+            method::LEADERSHIP => {
+                leader_gossip::handle_leadership_request(self, peer_request.body).await
+            }
             other => match self.shared.duties.handlers.get(&other) {
                 Some(handler) => handler(self.clone(), peer_request).await,
                 None => Err(malformed(format!("unknown RPC method: {other}"))),

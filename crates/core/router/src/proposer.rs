@@ -207,7 +207,7 @@ pub(crate) async fn propose_at_leader(
     encoded: &EncodedProposal,
 ) -> Result<(Vec<Outcome>, u64), ProposeError> {
     if !encoded.claims_from.is_empty()
-        && group.leads_with_all_applied()
+        && group.is_caught_up_leader()
         // A follower may apply an entry before the leader and wake a poll, which would get nothing here and not be
         // woken again.
         && group.has_applied_its_log()

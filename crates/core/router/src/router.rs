@@ -96,7 +96,7 @@ pub(crate) struct Shared {
     /// The catalog's generation, for tasks that act on its changes.
     pub(crate) catalog_generation: watch::Sender<u64>,
     /// Changes whenever this node gains or loses the leadership of a partition.
-    pub(crate) led: watch::Sender<u64>,
+    pub(crate) leadership: watch::Sender<u64>,
     /// Some partition has no local replica, or should not have one, so its leader must be discovered through
     /// [`crate::leader_gossip`].
     partial: watch::Sender<bool>,
@@ -127,7 +127,7 @@ impl Router {
             catalog_generation: watch::Sender::new(0),
             // Random, because a peer may remember a value from before this node restarted. Never 0, which a peer sends
             // when it has no value.
-            led: watch::Sender::new(rand::random::<u64>() | 1),
+            leadership: watch::Sender::new(rand::random::<u64>() | 1),
             partial: watch::Sender::new(false),
             duties: components.duties,
         };
@@ -246,7 +246,7 @@ impl Router {
 
     /// A partition's group, if the leadership watch names this node as its leader. Tasks that the watch wakes must use
     /// this: the replica's own state may change a moment later, so they would skip the partition.
-    pub fn led_by_watch(&self, partition: PartitionId) -> Option<Arc<Group>> {
+    pub fn leader_group_by_watch(&self, partition: PartitionId) -> Option<Arc<Group>> {
         let group = self.route(partition)?.group()?;
         (group.leader() == Some(self.node())).then_some(group)
     }
@@ -297,8 +297,8 @@ impl Router {
     }
 
     /// Subscribes to a counter that changes whenever this node gains or loses the leadership of a partition.
-    pub fn led_changes(&self) -> watch::Receiver<u64> {
-        self.shared.led.subscribe()
+    pub fn leadership_changes(&self) -> watch::Receiver<u64> {
+        self.shared.leadership.subscribe()
     }
 
     /// Whether this node's disk has stalled.

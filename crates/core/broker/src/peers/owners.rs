@@ -104,7 +104,7 @@ pub(super) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
         // A node that is still starting has no handler yet, so the caller must retry.
         let handler = homes.get(kind).ok_or_else(not_leader)?;
         router
-            .led_by_watch(request.partition)
+            .leader_group_by_watch(request.partition)
             .ok_or_else(not_leader)?;
         Ok::<_, RemoteError>(handler(body).await)
     });

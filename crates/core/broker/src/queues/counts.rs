@@ -61,7 +61,7 @@ async fn counts_here(router: &Router, queue: QueueId, partition: PartitionId) ->
         return QueueCounts::default();
     };
     if group.is_leader()
-        && !group.leads_with_all_applied()
+        && !group.is_caught_up_leader()
         && let Ok(index) = group.read_index().await
     {
         // A new leader may not have applied the entries of earlier terms yet.
@@ -85,7 +85,9 @@ pub(super) async fn handle_request(
 ) -> Result<Bytes, RemoteError> {
     let request = proto::CountsRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
-    let leads = router.route(partition).and_then(|route| route.led_group());
+    let leads = router
+        .route(partition)
+        .and_then(|route| route.leader_group());
     if leads.is_none() {
         return Err(not_leader());
     }

@@ -404,7 +404,7 @@ pub(super) async fn handle_stats(
 ) -> Result<Bytes, RemoteError> {
     let request = proto::LookRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
-    let group = router.led_and_current(partition).await?;
+    let group = router.confirmed_leader_group(partition).await?;
     if let Some(route) = router.route(partition) {
         route.let_time_pass(&group).await;
     }
@@ -435,7 +435,7 @@ pub(super) async fn handle_peek(
 ) -> Result<Bytes, RemoteError> {
     let request = proto::PeekRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
-    let group = router.led_and_current(partition).await?;
+    let group = router.confirmed_leader_group(partition).await?;
     if let Some(route) = router.route(partition) {
         route.let_time_pass(&group).await;
     }

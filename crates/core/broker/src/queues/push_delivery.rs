@@ -65,7 +65,7 @@ impl Broker {
 
     /// Whether this node leads a partition.
     pub fn is_leader_of(&self, partition: PartitionId) -> bool {
-        self.router.led_by_watch(partition).is_some()
+        self.router.leader_group_by_watch(partition).is_some()
     }
 
     /// Whether a partition has a live majority with free space.
@@ -76,15 +76,17 @@ impl Broker {
     /// Resolves when this node leads a partition.
     #[boxed]
     pub async fn until_leading(&self, partition: PartitionId) {
-        let mut led = self.router.led_changes();
-        while !self.is_leader_of(partition) && led.changed().await.is_ok() {}
+        let mut leadership = self.router.leadership_changes();
+        while !self.is_leader_of(partition) && leadership.changed().await.is_ok() {}
     }
 
     /// Whether this node leads the partition and the queue has a claimable message there.
     pub fn has_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
-        self.router.led_by_watch(partition).is_some_and(|group| {
-            group.read(|p| p.queue(queue).is_some_and(|view| view.claimable_now()))
-        })
+        self.router
+            .leader_group_by_watch(partition)
+            .is_some_and(|group| {
+                group.read(|p| p.queue(queue).is_some_and(|view| view.claimable_now()))
+            })
     }
 
     /// Like [`Self::receive`], from one partition of a queue.

@@ -111,7 +111,7 @@ pub(super) async fn handle_request(
     let queue = QueueId(request.queue);
     let route = router.route(peer_request.partition);
     let group = route
-        .and_then(|route| route.led_group())
+        .and_then(|route| route.leader_group())
         .ok_or_else(not_leader)?;
     let listener = router.waiters().listen(queue);
     let deadline = Instant::now() + LEADER_WAIT_MAX;

@@ -272,7 +272,7 @@ pub(super) async fn handle_read(
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
     let request = peer::ReadShardRequest::decode(peer_request.body).map_err(malformed)?;
-    let group = led(router, peer_request.partition).await?;
+    let group = readable_leader_group(router, peer_request.partition).await?;
     let log = QueueId(request.log);
     if request.limited && !budgets.takes_call(log, group.now()) {
         let reply = peer::ReadShardReply {
@@ -321,7 +321,9 @@ pub(super) async fn handle_ends(
 ) -> Result<Bytes, RemoteError> {
     let request = peer::ShardEndsRequest::decode(peer_request.body).map_err(malformed)?;
     let log = QueueId(request.log);
-    let group = router.led_and_current(peer_request.partition).await?;
+    let group = router
+        .confirmed_leader_group(peer_request.partition)
+        .await?;
     let records = router.records();
     let view = group.read(|p| p.readable(log));
     let (horizon, next) = view.map_or((1, 1), |view| (view.horizon, view.next));
@@ -352,11 +354,16 @@ pub(super) async fn handle_ends(
 
 /// Returns the group if this node leads it and has applied the entries of earlier terms. Leadership is confirmed with a
 /// quorum only if that is not already the case.
-async fn led(router: &Router, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
-    let group = router.route(partition).and_then(|route| route.led_group());
+async fn readable_leader_group(
+    router: &Router,
+    partition: PartitionId,
+) -> Result<Arc<Group>, RemoteError> {
+    let group = router
+        .route(partition)
+        .and_then(|route| route.leader_group());
     match group {
-        Some(group) if group.leads_with_all_applied() => Ok(group),
-        _ => router.led_and_current(partition).await,
+        Some(group) if group.is_caught_up_leader() => Ok(group),
+        _ => router.confirmed_leader_group(partition).await,
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) async fn handle_request(
     router: &Router,
     request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let group = router.led_and_current(request.partition).await?;
+    let group = router.confirmed_leader_group(request.partition).await?;
     match request.method {
         method::LIST_BLOBS => {
             let request = ListBlobs::decode(request.body).map_err(malformed)?;

@@ -232,9 +232,13 @@ impl Broker {
 
     /// Like [`Self::list_blobs`], from the local replica. Returns `None` unless this node is the leader. The page may
     /// be stale.
-    pub fn list_led_blobs(&self, store: &BlobStore, mut request: ListBlobs) -> Option<BlobPage> {
+    pub fn list_blobs_if_leader(
+        &self,
+        store: &BlobStore,
+        mut request: ListBlobs,
+    ) -> Option<BlobPage> {
         request.table = store.id();
-        let group = self.router.led_by_watch(store.partition())?;
+        let group = self.router.leader_group_by_watch(store.partition())?;
         Some(group.read(|partition| partition.list_blobs(&request)))
     }
 

@@ -82,7 +82,9 @@ pub(super) async fn handle_request(
     router: &Router,
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let group = router.led_and_current(peer_request.partition).await?;
+    let group = router
+        .confirmed_leader_group(peer_request.partition)
+        .await?;
     let body = peer_request.body;
     let reply = match peer_request.method {
         method::READ_ITEMS => {

@@ -37,7 +37,10 @@ pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &Tie
 pub(super) async fn handle(broker: Broker, request: PeerRequest) -> Result<Bytes, RemoteError> {
     let failed = |reason: String| RemoteError::new(method::TIER_UNREADABLE, reason);
     let object = TieredObject::decode(request.body).map_err(method::malformed)?;
-    let group = broker.router.led_and_current(request.partition).await?;
+    let group = broker
+        .router
+        .confirmed_leader_group(request.partition)
+        .await?;
     let permit = broker.state.tiering.reupload.clone().try_lock_owned();
     let permit = permit.map_err(|_| failed("a repair is in progress".to_owned()))?;
     // An upload can take longer than the caller waits. The caller's retry then finds the object intact.

@@ -47,7 +47,7 @@ pub(super) async fn handle_find(
     request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
     let from = FindRequest::decode(request.body).map_err(method::malformed)?;
-    let group = router.led_and_current(request.partition).await?;
+    let group = router.confirmed_leader_group(request.partition).await?;
     let response = group.read(|p| {
         let is_before = |o: &TieredObject| (o.log, o.first) < (from.log, from.first);
         let mut objects = p.tiered_objects().skip_while(is_before);

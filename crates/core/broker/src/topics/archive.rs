@@ -20,14 +20,14 @@ use crate::streams::{ShardEnds, ShardRead};
 #[derive(Debug)]
 pub struct ReplayWatch {
     catalog: watch::Receiver<u64>,
-    led: watch::Receiver<u64>,
+    leadership: watch::Receiver<u64>,
 }
 
 impl ReplayWatch {
     /// Marks all changes up to now as seen. To be called before [`Broker::replays_due`].
     pub fn mark_seen(&mut self) {
         self.catalog.mark_unchanged();
-        self.led.mark_unchanged();
+        self.leadership.mark_unchanged();
     }
 
     /// Waits until the catalog has changed, or this node leads other partitions.
@@ -35,7 +35,7 @@ impl ReplayWatch {
     pub async fn changed(&mut self) {
         tokio::select! {
             _ = self.catalog.changed() => {}
-            _ = self.led.changed() => {}
+            _ = self.leadership.changed() => {}
         }
     }
 }
@@ -71,17 +71,18 @@ impl Broker {
 
     /// Whether this node leads the partition of a topic's archive, and therefore runs its replays.
     pub fn leads_archive(&self, topic: &Topic) -> bool {
-        self.archive_led(topic).is_some()
+        self.archive_leader_group(topic).is_some()
     }
 
     /// Uses the leadership watch, so that a task that the watch has woken does not skip the topic.
-    fn archive_led(&self, topic: &Topic) -> Option<Arc<Group>> {
-        self.router.led_by_watch(*topic.partitions().first()?)
+    fn archive_leader_group(&self, topic: &Topic) -> Option<Arc<Group>> {
+        self.router
+            .leader_group_by_watch(*topic.partitions().first()?)
     }
 
     /// The progress of a subscription's latest replay, if there was one and this node leads the topic's partition.
     pub fn replay_of(&self, topic: &Topic, subscription: u64) -> Option<ReplayOutcome> {
-        let group = self.archive_led(topic)?;
+        let group = self.archive_leader_group(topic)?;
         group.read(|p| p.replay_of(QueueId(topic.row.topic), subscription))
     }
 
@@ -108,7 +109,7 @@ impl Broker {
 
     /// The number of items in the outbox of the archive's partition, if this node leads it.
     pub fn waiting_beside_archive(&self, topic: &Topic) -> Option<usize> {
-        let group = self.archive_led(topic)?;
+        let group = self.archive_leader_group(topic)?;
         Some(group.read(|p| p.outbox_waiting()))
     }
 
@@ -121,7 +122,7 @@ impl Broker {
     pub fn watch_replays(&self) -> ReplayWatch {
         ReplayWatch {
             catalog: self.router.catalog_changes(),
-            led: self.router.led_changes(),
+            leadership: self.router.leadership_changes(),
         }
     }
 
@@ -138,7 +139,7 @@ impl Broker {
                 return false;
             };
             let Some(group) = self
-                .archive_led(&topic)
+                .archive_leader_group(&topic)
                 .filter(|_| Self::has_archive(&topic))
             else {
                 return false;

@@ -119,7 +119,7 @@ impl Broker {
 
     /// Whether the partition's outbox has capacity for another page. Items for unavailable partitions do not count.
     pub fn has_room_for_page(&self, partition: PartitionId) -> bool {
-        let group = self.router.led_by_watch(partition);
+        let group = self.router.leader_group_by_watch(partition);
         let Some(group) = group.filter(|_| self.router.accepts_messages(partition)) else {
             return false;
         };
@@ -138,7 +138,7 @@ impl Broker {
     pub async fn fan_out_record(&self, pending: &PendingFanOut) -> Result<Record, RouteError> {
         let group = self
             .router
-            .led_by_watch(pending.partition)
+            .leader_group_by_watch(pending.partition)
             .ok_or(RouteError::Unavailable)?;
         let record =
             self.router

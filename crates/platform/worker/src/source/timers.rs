@@ -279,7 +279,7 @@ impl<H: TimerHandler> StoreWorker<H> {
             count_max: BATCH.records as u64,
             ..ListBlobs::default()
         };
-        let page = self.broker.list_led_blobs(&self.store, request);
+        let page = self.broker.list_blobs_if_leader(&self.store, request);
         let mut due = page.unwrap_or_default().blobs;
         due.truncate(BATCH.fit(&due, Self::memory_bytes));
         due
@@ -292,7 +292,7 @@ impl<H: TimerHandler> StoreWorker<H> {
         else {
             return Vec::new();
         };
-        let Some(page) = self.broker.list_led_blobs(&self.store, request) else {
+        let Some(page) = self.broker.list_blobs_if_leader(&self.store, request) else {
             return Vec::new();
         };
         // An earlier leader may have claimed a timer that is due this soon. Rewriting it would make it fire twice.

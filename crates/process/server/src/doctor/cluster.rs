@@ -177,7 +177,7 @@ fn versions(report: &Report) -> Option<Finding> {
 
 fn partitions(report: &Report) -> Vec<Finding> {
     let count = report.partition_count;
-    let led = report.partitions.len();
+    let with_leader = report.partitions.len();
     let mut findings = Vec::new();
     let is_up = |node: &&String| {
         report.members.iter().any(|member| {
@@ -195,10 +195,10 @@ fn partitions(report: &Report) -> Vec<Finding> {
     if !minorities.is_empty() {
         findings.push(Finding::problem(format!("{} of {count} partitions are unavailable because their leader has no majority: {}; start the nodes that are down", minorities.len(), minorities.join(", "))));
     }
-    if led < count {
+    if with_leader < count {
         findings.push(Finding::problem(format!(
             "{} of {count} partitions have no reachable leader; check that a majority of the nodes are running",
-            count - led
+            count - with_leader
         )));
     } else if minorities.is_empty() {
         findings.push(Finding::fine(format!(

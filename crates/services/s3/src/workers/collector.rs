@@ -41,7 +41,7 @@ async fn collect(bucket: &Bucket) -> Result<()> {
     let list = |request| {
         bucket
             .broker
-            .list_led_blobs(&bucket.store, request)
+            .list_blobs_if_leader(&bucket.store, request)
             .unwrap_or_default()
             .blobs
     };

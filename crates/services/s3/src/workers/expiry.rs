@@ -24,12 +24,15 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
         tokio::time::sleep(INTERVAL).await;
         let previous = std::mem::take(&mut scanned);
         for bucket in Bucket::all(broker) {
-            let is_led = || {
+            let is_leader = || {
                 broker
-                    .list_led_blobs(&bucket.store, ListBlobs::default())
+                    .list_blobs_if_leader(&bucket.store, ListBlobs::default())
                     .is_some()
             };
-            let Some(rules) = bucket.attribute(attribute::LIFECYCLE).filter(|_| is_led()) else {
+            let Some(rules) = bucket
+                .attribute(attribute::LIFECYCLE)
+                .filter(|_| is_leader())
+            else {
                 continue;
             };
             let scan = (broker.now_ms() / HOUR_MS, rules.to_owned());

@@ -49,7 +49,7 @@ pub(crate) async fn run(service: &S3, host: &Arc<Host>) -> Infallible {
                 ..page_of(keys::EVENTS)
             };
             for prefix in broker
-                .list_led_blobs(&bucket.store, request)
+                .list_blobs_if_leader(&bucket.store, request)
                 .unwrap_or_default()
                 .prefixes
             {
@@ -104,7 +104,7 @@ impl Backlog {
         };
         self.bucket
             .broker
-            .list_led_blobs(&self.bucket.store, request)
+            .list_blobs_if_leader(&self.bucket.store, request)
             .unwrap_or_default()
             .blobs
     }

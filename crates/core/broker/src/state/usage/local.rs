@@ -69,7 +69,7 @@ impl LocalUsage {
                 .ok()?;
             self.has_caught_up.store(true, Ordering::Relaxed);
         }
-        Some(self.measure_led(router))
+        Some(self.measure_as_leader(router))
     }
 
     /// Whether this node has ever recorded a measurement of the partition.
@@ -78,12 +78,12 @@ impl LocalUsage {
         latest.contains_key(&partition.0)
     }
 
-    fn measure_led(&self, router: &Router) -> ByPartition {
+    fn measure_as_leader(&self, router: &Router) -> ByPartition {
         let mut caches = self.caches.lock().unwrap_or_else(PoisonError::into_inner);
         let mut previous = std::mem::take(&mut *caches);
         let mut measured = ByPartition::new();
         for group in router.hosted() {
-            if group.leads_with_all_applied() {
+            if group.is_caught_up_leader() {
                 let mut cache = previous.remove(&group.id()).unwrap_or_default();
                 measured.insert(group.id().0, cache.measure(router, &group));
                 caches.insert(group.id(), cache);

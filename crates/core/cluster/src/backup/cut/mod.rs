@@ -44,7 +44,7 @@ pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationEr
 
 async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failure> {
     let router = &cluster.router;
-    let mut led = BTreeMap::<NodeId, Vec<u32>>::new();
+    let mut by_leader = BTreeMap::<NodeId, Vec<u32>>::new();
     // A local replica holds its partition's state, so that the data need not cross the network.
     let (mut local, mut holders) = (BTreeMap::new(), BTreeMap::new());
     for route in router.routes() {
@@ -52,7 +52,7 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
             route.partition(),
             remote::leader(&route).map_err(Failure::retryable)?,
         );
-        led.entry(leader).or_default().push(partition.0);
+        by_leader.entry(leader).or_default().push(partition.0);
         let group = route.serving_group();
         holders.insert(
             partition,
@@ -66,7 +66,7 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
     }
 
     let barrier = rand::random();
-    let first = round(cluster, &led, |partitions| Request::Pause {
+    let first = round(cluster, &by_leader, |partitions| Request::Pause {
         cut: id,
         barrier,
         pause_ms,
@@ -85,7 +85,7 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
             Some((PartitionId(*number), local.get(number)?.cut_point(*index)))
         })
         .collect();
-    let second = round(cluster, &led, |partitions| Request::Resume {
+    let second = round(cluster, &by_leader, |partitions| Request::Resume {
         barrier,
         partitions,
     })
@@ -110,10 +110,10 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
 /// Sends each leader a request about its partitions.
 async fn round(
     cluster: &Cluster,
-    led: &BTreeMap<NodeId, Vec<u32>>,
+    by_leader: &BTreeMap<NodeId, Vec<u32>>,
     request: impl Fn(Vec<u32>) -> Request,
 ) -> Result<Indexes, Failure> {
-    let calls: Vec<_> = led
+    let calls: Vec<_> = by_leader
         .iter()
         .map(|(node, partitions)| call(cluster, *node, request(partitions.clone())))
         .collect();

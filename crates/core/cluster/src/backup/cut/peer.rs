@@ -106,7 +106,7 @@ async fn execute(cluster: &Cluster, request: Request) -> Result<Indexes, String>
             partitions,
             preserve,
         } => {
-            let groups = led_groups(cluster, &partitions)?;
+            let groups = leader_groups(cluster, &partitions)?;
             pause(cluster, barrier, &groups, Duration::from_millis(pause_ms)).await?;
             let mut points: BTreeMap<_, _> = groups
                 .iter()
@@ -164,7 +164,7 @@ async fn pause(
 }
 
 async fn confirmed_indexes(cluster: &Cluster, partitions: &[u32]) -> Result<Indexes, String> {
-    let reads = led_groups(cluster, partitions)?
+    let reads = leader_groups(cluster, partitions)?
         .into_iter()
         .map(|group| async move { group.read_index().await.map(|index| (group.id().0, index)) });
     let indexes = try_join_all(reads)
@@ -173,13 +173,13 @@ async fn confirmed_indexes(cluster: &Cluster, partitions: &[u32]) -> Result<Inde
     Ok(indexes.into_iter().collect())
 }
 
-fn led_groups(cluster: &Cluster, partitions: &[u32]) -> Result<Vec<Arc<Group>>, String> {
+fn leader_groups(cluster: &Cluster, partitions: &[u32]) -> Result<Vec<Arc<Group>>, String> {
     partitions
         .iter()
         .map(|number| {
             let route = cluster.router.route(PartitionId(*number));
             route
-                .and_then(|route| route.led_group())
+                .and_then(|route| route.leader_group())
                 .ok_or_else(|| format!("the leader of partition {number} has changed"))
         })
         .collect()

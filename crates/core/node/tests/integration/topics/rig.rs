@@ -155,7 +155,7 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
 /// Whether the partition has a current leader whose outboxes are empty.
 fn has_shipped_all(nodes: &[Node], partition: PartitionId) -> bool {
     let groups = nodes.iter().filter_map(|n| n.replicas().group(partition));
-    let leaders = groups.filter(|group| group.leads_with_all_applied());
+    let leaders = groups.filter(|group| group.is_caught_up_leader());
     leaders.map(|g| g.read(|p| p.outbox_waiting())).max() == Some(0)
 }
 

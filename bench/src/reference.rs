@@ -282,14 +282,14 @@ mod tests {
 
     use super::*;
 
-    fn ask(action: &str, body: &Value) -> (u16, Value) {
+    fn call(action: &str, body: &Value) -> (u16, Value) {
         let (status, response) = Bare.handle(action, body.to_string().as_bytes());
         (status.as_u16(), serde_json::from_slice(&response).unwrap())
     }
 
     #[test]
     fn send_message_returns_the_md5_of_the_body() {
-        let (status, response) = ask(
+        let (status, response) = call(
             "SendMessage",
             &json!({"QueueUrl": "u", "MessageBody": "hello"}),
         );
@@ -306,7 +306,7 @@ mod tests {
     fn batch_response_has_one_result_per_entry() {
         let entries =
             json!([{"Id": "a", "MessageBody": "x"}, {"Id": "b", "MessageBody": "\u{e9}\n"}]);
-        let (status, response) = ask(
+        let (status, response) = call(
             "SendMessageBatch",
             &json!({"QueueUrl": "u", "Entries": entries}),
         );
@@ -318,7 +318,7 @@ mod tests {
     #[test]
     fn put_records_returns_a_shard_and_a_sequence_number() {
         let record = json!({"Data": "aGVsbG8=", "PartitionKey": "k"});
-        let (status, response) = ask(
+        let (status, response) = call(
             "PutRecords",
             &json!({"StreamName": "s", "Records": [record, record]}),
         );
@@ -330,14 +330,14 @@ mod tests {
         assert_ne!(first["SequenceNumber"], second["SequenceNumber"]);
         let mut single = record;
         single["StreamName"] = json!("s");
-        assert_eq!(ask("PutRecord", &single).1["ShardId"], first["ShardId"]);
+        assert_eq!(call("PutRecord", &single).1["ShardId"], first["ShardId"]);
         single["Data"] = json!("not base64");
-        assert_eq!(ask("PutRecord", &single).0, 400);
+        assert_eq!(call("PutRecord", &single).0, 400);
     }
 
     #[test]
     fn unknown_requests_are_rejected() {
-        assert_eq!(ask("DeleteQueue", &json!({})).0, 400);
-        assert_eq!(ask("SendMessage", &json!({"QueueUrl": "u"})).0, 400);
+        assert_eq!(call("DeleteQueue", &json!({})).0, 400);
+        assert_eq!(call("SendMessage", &json!({"QueueUrl": "u"})).0, 400);
     }
 }

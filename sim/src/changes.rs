@@ -30,7 +30,7 @@ enum State {
     /// No operation runs until this time.
     Rest(u64),
     /// A request is in flight. The mutex receives whether it succeeded.
-    Asked(Arc<Mutex<Option<bool>>>, Step),
+    Requested(Arc<Mutex<Option<bool>>>, Step),
     /// A machine was started and is joining the cluster.
     Joins,
     /// A machine has yet to learn that it was removed.
@@ -88,7 +88,7 @@ impl Changes {
                     self.begin(world);
                 }
             }
-            State::Asked(done, step) => {
+            State::Requested(done, step) => {
                 let done = *done.lock().unwrap_or_else(PoisonError::into_inner);
                 match (done, *step) {
                     (None, _) => {}
@@ -148,14 +148,14 @@ impl Changes {
                         }
                     }
                 };
-                self.ask(world, 1, &done, lead);
+                self.submit(world, 1, &done, lead);
                 Step::Lead
             }
             _ => match spare {
                 Some(machine) if members.len() == FIRST_MEMBERS => {
                     event!(world.trace, "the operator adds machine {machine}");
                     let name = address(machine).to_string();
-                    self.ask(world, 20, &done, move |operator: Operator, tries| {
+                    self.submit(world, 20, &done, move |operator: Operator, tries| {
                         let name = name.clone();
                         async move { done_before(operator.add(&name).await, tries) }
                     });
@@ -164,7 +164,7 @@ impl Changes {
                 _ => {
                     event!(world.trace, "the operator takes machine {who} out");
                     self.leaves = Some(who);
-                    self.ask(world, 20, &done, move |operator: Operator, tries| {
+                    self.submit(world, 20, &done, move |operator: Operator, tries| {
                         let name = name.clone();
                         async move { done_before(operator.remove(&name).await.map(|_| ()), tries) }
                     });
@@ -172,15 +172,15 @@ impl Changes {
                 }
             },
         };
-        self.state = State::Asked(done, step);
+        self.state = State::Requested(done, step);
     }
 
     /// Shuts down and wipes a removed machine, once it has learned of its removal or can no longer learn of it because
     /// it lost its disk.
     fn bid_farewell(&mut self, world: &mut World) -> std::io::Result<()> {
         let gone = |machine: &MachineId| {
-            let asks_to_join = Some(*machine) == self.leaves && is_stranger(world, *machine);
-            world.machines[*machine].was_removed() || asks_to_join
+            let is_rejoining = Some(*machine) == self.leaves && is_stranger(world, *machine);
+            world.machines[*machine].was_removed() || is_rejoining
         };
         let Some(machine) = world.members.iter().copied().find(gone) else {
             return Ok(());
@@ -195,7 +195,7 @@ impl Changes {
 
     /// Sends the operation to each member in rotation until one succeeds, at most `tries_max` times. If the outcome is
     /// unknown, later polls of the cluster state reveal it.
-    fn ask<F>(
+    fn submit<F>(
         &mut self,
         world: &World,
         tries_max: u32,

@@ -15,14 +15,14 @@ pub(crate) enum LeaseEvent {
         /// The call number.
         call: u64,
         /// The request.
-        asked: Call,
+        request: Call,
     },
     /// A call returned a response.
     Completed {
         /// The call number.
         call: u64,
         /// The request.
-        asked: Call,
+        request: Call,
         /// The response.
         response: Response,
     },

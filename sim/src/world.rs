@@ -404,14 +404,14 @@ impl World {
     /// Runs a check on every invariant that has not been violated yet.
     fn judge(
         &mut self,
-        ask: impl Fn(&mut dyn Invariant) -> invariants::Verdict,
+        check: impl Fn(&mut dyn Invariant) -> invariants::Verdict,
     ) -> Result<(), Failure> {
         for invariant in &mut self.invariants {
             let promise = invariant.promise();
             if self.broken.iter().any(|(broken, _)| *broken == promise) {
                 continue;
             }
-            let Err(what) = ask(&mut **invariant) else {
+            let Err(what) = check(&mut **invariant) else {
                 continue;
             };
             if !self.gathers {

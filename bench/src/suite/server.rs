@@ -218,8 +218,8 @@ impl Server {
     /// Requests a graceful shutdown, and waits for the process to exit.
     pub(crate) fn stop(&mut self) -> Result<(), String> {
         self.signal("TERM")?;
-        let asked = Instant::now();
-        while asked.elapsed() < STOP_TIMEOUT {
+        let started = Instant::now();
+        while started.elapsed() < STOP_TIMEOUT {
             if let Ok(Some(_)) = self.child.try_wait() {
                 return Ok(());
             }

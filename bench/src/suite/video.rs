@@ -298,11 +298,11 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
         let at_s = start_s + (index * FRAGMENT_SECS) as u64;
         let selector =
             format!("{{\"StartSelectorType\":\"PRODUCER_TIMESTAMP\",\"StartTimestamp\":{at_s}}}");
-        let asked = Instant::now();
+        let started = Instant::now();
         let mut reader = watch(node, "archive", &selector).await?;
         let wanted = format!("{at_s}.000");
         read_until(&mut reader, wanted.as_bytes()).await?;
-        let us = u64::try_from(asked.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         took.record(us).map_err(said)?;
     }
     let (p50, p99) = (took.value_at_quantile(0.5), took.value_at_quantile(0.99));

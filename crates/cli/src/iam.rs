@@ -66,7 +66,7 @@ pub(crate) struct Explain {
 /// Runs the command.
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Explain(asked) => explain(asked).await,
+        Command::Explain(explain_args) => explain(explain_args).await,
         Command::Issuer(issuer) => trust(issuer).await,
     }
 }
@@ -86,13 +86,13 @@ async fn trust(issuer: Issuer) -> Result<(), Error> {
     ))?)
 }
 
-async fn explain(asked: Explain) -> Result<(), Error> {
+async fn explain(explain_args: Explain) -> Result<(), Error> {
     let Explain {
         who,
         action,
         resource,
         at,
-    } = asked;
+    } = explain_args;
     let client = at.node.client().await?;
     let question = json!({ "who": who, "action": action, "resource": resource });
     let response = client.admin::<Value>("iam/explain", &question).await?;

@@ -162,7 +162,7 @@ async fn leases(of: &Of, application: &str, stream: Option<&str>) -> Result<Stri
     found.sort_by(|a, b| (&a.stream, &a.shard).cmp(&(&b.stream, &b.shard)));
     let request = json!({ "name": application, "source": stream });
     // The leases are useful without their lag, which needs further permissions.
-    let lags = match of.ask("streams/leases", request).await {
+    let lags = match of.query("streams/leases", request).await {
         Ok(lags) => parse(&lags)?,
         Err(error) => {
             writeln!(std::io::stderr(), "failed to measure the lag: {error}")?;

@@ -114,7 +114,7 @@ impl KmsKey {
     }
 
     /// Calls the KMS and returns one field of the response. Blocks.
-    fn ask(&self, action: &str, body: &Value, member: &str) -> Result<Vec<u8>, String> {
+    fn call_kms(&self, action: &str, body: &Value, member: &str) -> Result<Vec<u8>, String> {
         let response = Handle::current().block_on(self.server.json(JsonService::Kms, action, body));
         let response = response.map_err(|e| e.to_string())?;
         let bytes = response[member]
@@ -143,7 +143,7 @@ impl MasterKey for KmsKey {
     }
 
     fn wrap(&self, key: &DataKey) -> Result<Vec<u8>, String> {
-        self.ask(
+        self.call_kms(
             "Encrypt",
             &self.body("Plaintext", &key[..]),
             "CiphertextBlob",
@@ -151,7 +151,7 @@ impl MasterKey for KmsKey {
     }
 
     fn unwrap(&self, wrapped: &[u8]) -> Result<DataKey, String> {
-        let key = self.ask(
+        let key = self.call_kms(
             "Decrypt",
             &self.body("CiphertextBlob", wrapped),
             "Plaintext",

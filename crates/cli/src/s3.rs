@@ -483,13 +483,13 @@ mod tests {
                 silent.push(listener.accept().await.unwrap());
             }
             let (mut stream, _) = listener.accept().await.unwrap();
-            let mut asked = Vec::new();
-            while !asked.ends_with(b"{}") {
-                stream.read_buf(&mut asked).await.unwrap();
+            let mut requests = Vec::new();
+            while !requests.ends_with(b"{}") {
+                stream.read_buf(&mut requests).await.unwrap();
             }
             let response = b"HTTP/1.1 200 OK\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n";
             stream.write_all(response).await.unwrap();
-            String::from_utf8(asked).unwrap()
+            String::from_utf8(requests).unwrap()
         });
         let set = |name: &str| match name {
             "AWS_ENDPOINT_URL" => Some(endpoint.clone()),
@@ -504,8 +504,8 @@ mod tests {
         )
         .unwrap();
         bucket.put_manifest(b"{}".to_vec()).await.unwrap();
-        let asked = served.await.unwrap();
-        assert!(asked.starts_with("PUT /b/1/"), "{asked}");
+        let requests = served.await.unwrap();
+        assert!(requests.starts_with("PUT /b/1/"), "{requests}");
     }
 
     #[tokio::test]

@@ -140,12 +140,12 @@ pub(crate) fn run(options: Options) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let ended = runtime.block_on(ask(options));
+    let ended = runtime.block_on(run_query(options));
     runtime.shutdown_timeout(crate::RUNTIME_SHUTDOWN_MAX);
     ended
 }
 
-async fn ask(options: Options) -> Result<(), Error> {
+async fn run_query(options: Options) -> Result<(), Error> {
     let gateway = options.cluster.as_ref().map(|url| {
         levada_flink::Address::parse(url).map_err(|error| Error::Gateway(url.clone(), error))
     });

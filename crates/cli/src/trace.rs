@@ -98,7 +98,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         Some(Command::Status(of)) => (of, "trace/list", json!({})),
         None => return show(&options).await,
     };
-    print(&shown(&of.at, &of.ask(operation, request).await?, rates)?)?;
+    print(&shown(&of.at, &of.query(operation, request).await?, rates)?)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -117,13 +117,13 @@ async fn show(options: &Options) -> Result<ExitCode, Error> {
         Ok(ExitCode::SUCCESS)
     };
     let Some(id) = input.as_ref().filter(|text| !failed && !is_address(text)) else {
-        return print_list(&of.ask("trace/recent", request).await?);
+        return print_list(&of.query("trace/recent", request).await?);
     };
-    let response = of.ask("trace/show", json!({ "id": id })).await?;
+    let response = of.query("trace/show", json!({ "id": id })).await?;
     let is_unknown = parse::<Trace>(&response)?.steps.is_empty();
     // An older node cannot list traces.
     if is_unknown
-        && let Ok(response) = of.ask("trace/recent", request).await
+        && let Ok(response) = of.query("trace/recent", request).await
         && !parse::<TraceList>(&response)?.traces.is_empty()
     {
         return print_list(&response);

@@ -90,7 +90,7 @@ impl Client {
     pub(super) async fn try_call(&mut self, request: Request) -> Option<Value> {
         let (access, input) = (&self.shared.access, request.body().clone());
         let machine = self.random.index(access.machines());
-        let call = access.ask_node(
+        let call = access.call_node(
             machine,
             |slot| Some(slot.services()?.call(request)),
             |call| call,

@@ -47,7 +47,7 @@ impl Client {
         let access = &self.shared.access;
         let machine = self.random.index(access.machines());
         access
-            .ask_node(machine, |slot| Some(slot.services()?.now_ms()), |read| read)
+            .call_node(machine, |slot| Some(slot.services()?.now_ms()), |read| read)
             .await
     }
 }

@@ -151,7 +151,7 @@ impl Clients {
             nodes.push(
                 self.shared
                     .access
-                    .ask_node(machine, is_full, std::future::ready)
+                    .call_node(machine, is_full, std::future::ready)
                     .await,
             );
         }

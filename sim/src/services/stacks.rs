@@ -212,7 +212,7 @@ impl Deployer {
         let mut is_interrupted = false;
         loop {
             let machine = self.client.random.index(access.machines());
-            let call = access.ask_node(
+            let call = access.call_node(
                 machine,
                 |slot| Some(slot.services()?.call(request.clone())),
                 |call| async move { tokio::time::timeout(REQUEST_TIMEOUT, call).await },
@@ -306,7 +306,7 @@ impl Deployer {
     async fn read_current(&mut self, request: Request) -> String {
         let access = self.client.shared.access.clone();
         loop {
-            let response = access.ask_node(
+            let response = access.call_node(
                 self.client.random.index(access.machines()),
                 |slot| {
                     Some((

@@ -59,13 +59,13 @@ impl Access {
     pub(crate) async fn call<F, T>(
         &self,
         machine: MachineId,
-        ask: impl FnOnce(Broker) -> F + Send + 'static,
+        operation: impl FnOnce(Broker) -> F + Send + 'static,
     ) -> Option<T>
     where
         F: Future<Output = T> + Send + 'static,
         T: Send + 'static,
     {
-        self.ask_node(machine, |slot| Some(slot.node()?.broker()), ask)
+        self.call_node(machine, |slot| Some(slot.node()?.broker()), operation)
             .await
     }
 
@@ -73,13 +73,13 @@ impl Access {
     pub(crate) async fn operate<F, T>(
         &self,
         machine: MachineId,
-        ask: impl FnOnce(Operator) -> F + Send + 'static,
+        operation: impl FnOnce(Operator) -> F + Send + 'static,
     ) -> Option<T>
     where
         F: Future<Output = T> + Send + 'static,
         T: Send + 'static,
     {
-        self.ask_node(machine, |slot| Some(slot.node()?.operator()), ask)
+        self.call_node(machine, |slot| Some(slot.node()?.operator()), operation)
             .await
     }
 
@@ -87,21 +87,21 @@ impl Access {
     pub(crate) async fn identify<F, T>(
         &self,
         machine: MachineId,
-        ask: impl FnOnce(Arc<Identity>) -> F + Send + 'static,
+        operation: impl FnOnce(Arc<Identity>) -> F + Send + 'static,
     ) -> Option<T>
     where
         F: Future<Output = T> + Send + 'static,
         T: Send + 'static,
     {
-        self.ask_node(machine, Slot::identity, ask).await
+        self.call_node(machine, Slot::identity, operation).await
     }
 
     /// Like `call`, for any component of the process.
-    pub(crate) async fn ask_node<D: Send + 'static, F, T>(
+    pub(crate) async fn call_node<D: Send + 'static, F, T>(
         &self,
         machine: MachineId,
         desk: impl FnOnce(&Slot) -> Option<D>,
-        ask: impl FnOnce(D) -> F + Send + 'static,
+        operation: impl FnOnce(D) -> F + Send + 'static,
     ) -> Option<T>
     where
         F: Future<Output = T> + Send + 'static,
@@ -115,9 +115,9 @@ impl Access {
         let (handle, slot) = door?;
         let desk = desk(&slot)?;
         drop(slot);
-        let asked = handle.spawn(async move { ask(desk).await });
+        let pending = handle.spawn(async move { operation(desk).await });
         drop(handle);
         // A paused node can outlast the timeout, and still executes the call when it resumes.
-        tokio::time::timeout(PATIENCE, asked).await.ok()?.ok()
+        tokio::time::timeout(PATIENCE, pending).await.ok()?.ok()
     }
 }

@@ -63,13 +63,13 @@ async fn active(
     body: &Value,
     [outer, inner]: [&str; 2],
 ) -> Result<(), String> {
-    let asked = Instant::now();
+    let started = Instant::now();
     loop {
         let described = call(endpoint, action, body).await?;
         if described[outer][inner] == "ACTIVE" {
             return Ok(());
         }
-        if asked.elapsed() > ACTIVE_TIMEOUT {
+        if started.elapsed() > ACTIVE_TIMEOUT {
             return Err(format!("{action} still returns {described}"));
         }
         tokio::time::sleep(LOOK_PAUSE).await;

@@ -95,7 +95,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         areas.push(("data directory", findings));
     }
     if areas.is_empty() || options.node.is_explicit() {
-        areas.push(("cluster", ask_cluster(&options.node).await));
+        areas.push(("cluster", check_cluster_health(&options.node).await));
         if !options.cluster_only
             && let Some(findings) = resources::check(&options.node, !options.json).await
         {
@@ -136,7 +136,7 @@ async fn check_data_dir(
         .map_err(|e| Error::Io(std::io::Error::other(e)))
 }
 
-async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
+async fn check_cluster_health(node: &NodeArgs) -> Vec<Finding> {
     let documents = async || {
         let client = node.client().await?;
         let status: Status = parse(&client.status().await?)?;

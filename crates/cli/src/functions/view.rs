@@ -108,7 +108,7 @@ Examples:
 pub(crate) async fn run(command: Command) -> Result<(), Error> {
     let change = |given: Given, name: &'static str, to: Option<String>| async move {
         let question = json!({ "name": given.name, "source": given.source, "to": to });
-        let document = given.of.ask(name, question).await?;
+        let document = given.of.query(name, question).await?;
         shown(&given.of.at, &document, page)
     };
     let out = match command {

@@ -140,15 +140,15 @@ impl Importer<'_> {
             return Ok(false);
         }
         if !self.is_dry_run {
-            let mut asked = parameters(&[("QueueName", &queue.name)]);
-            asked.extend(numbered(
+            let mut params = parameters(&[("QueueName", &queue.name)]);
+            params.extend(numbered(
                 "Attribute",
                 ["Name", "Value"],
                 &plain(&queue.attributes),
             ));
-            asked.extend(numbered("Tag", ["Key", "Value"], &queue.tags));
+            params.extend(numbered("Tag", ["Key", "Value"], &queue.tags));
             self.server
-                .query(QueryService::Sqs, "CreateQueue", &asked)
+                .query(QueryService::Sqs, "CreateQueue", &params)
                 .await?;
         }
         Ok(true)
@@ -183,14 +183,14 @@ impl Importer<'_> {
         if (is_new || self.is_update) && !self.is_dry_run {
             let (attributes, tags) = split(&found);
             let change = |action, list, names, texts: Texts| {
-                let mut asked = parameters(&[("QueueUrl", &url)]);
-                asked.extend(numbered(list, names, &texts));
+                let mut params = parameters(&[("QueueUrl", &url)]);
+                params.extend(numbered(list, names, &texts));
                 async move {
                     if texts.is_empty() {
                         return Ok(());
                     }
                     self.server
-                        .query(QueryService::Sqs, action, &asked)
+                        .query(QueryService::Sqs, action, &params)
                         .await
                         .map(drop)
                 }

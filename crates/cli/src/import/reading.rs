@@ -100,9 +100,9 @@ async fn pages(
     let mut pages = Vec::new();
     let mut token = None;
     for _ in 0..PAGES_MAX {
-        let mut asked = parameters(more);
-        asked.extend(token.map(|token| ("NextToken".to_owned(), token)));
-        let page = server.query(service, action, &asked).await?;
+        let mut params = parameters(more);
+        params.extend(token.map(|token| ("NextToken".to_owned(), token)));
+        let page = server.query(service, action, &params).await?;
         token = page.text("NextToken");
         pages.push(page);
         if token.is_none() {
@@ -132,8 +132,11 @@ async fn queues(server: &Client, notes: &mut Vec<String>) -> Result<Vec<Queue>, 
 
 /// The URL of a queue, if there is one of that name.
 pub(super) async fn queue_url(server: &Client, name: &str) -> Result<Option<String>, Error> {
-    let asked = parameters(&[("QueueName", name)]);
-    match server.query(QueryService::Sqs, "GetQueueUrl", &asked).await {
+    let params = parameters(&[("QueueName", name)]);
+    match server
+        .query(QueryService::Sqs, "GetQueueUrl", &params)
+        .await
+    {
         Ok(response) => Ok(response.text("QueueUrl")),
         Err(error) if error.is_missing() => Ok(None),
         Err(error) => Err(error),
@@ -141,16 +144,16 @@ pub(super) async fn queue_url(server: &Client, name: &str) -> Result<Option<Stri
 }
 
 pub(super) async fn queue(server: &Client, url: &str) -> Result<Queue, Error> {
-    let asked = parameters(&[("QueueUrl", url), ("AttributeName.1", "All")]);
+    let params = parameters(&[("QueueUrl", url), ("AttributeName.1", "All")]);
     let response = server
-        .query(QueryService::Sqs, "GetQueueAttributes", &asked)
+        .query(QueryService::Sqs, "GetQueueAttributes", &params)
         .await?;
     let mut attributes = response.pairs("Attribute", "Name", "Value");
     let arn = attributes.remove("QueueArn").unwrap_or_default();
     attributes.retain(|name, value| OF_QUEUES.contains(&name.as_str()) && !value.is_empty());
-    let asked = parameters(&[("QueueUrl", url)]);
+    let params = parameters(&[("QueueUrl", url)]);
     let tags = match server
-        .query(QueryService::Sqs, "ListQueueTags", &asked)
+        .query(QueryService::Sqs, "ListQueueTags", &params)
         .await
     {
         Ok(response) => response.pairs("Tag", "Key", "Value"),
@@ -183,9 +186,13 @@ pub(super) async fn topic_arns(server: &Client) -> Result<Vec<String>, Error> {
 }
 
 pub(super) async fn topic(server: &Client, arn: &str) -> Result<Topic, Error> {
-    let asked = [("TopicArn", arn)];
+    let params = [("TopicArn", arn)];
     let response = server
-        .query(QueryService::Sns, "GetTopicAttributes", &parameters(&asked))
+        .query(
+            QueryService::Sns,
+            "GetTopicAttributes",
+            &parameters(&params),
+        )
         .await?;
     let mut attributes = response.pairs("entry", "key", "value");
     attributes.retain(|name, value| {
@@ -206,7 +213,7 @@ pub(super) async fn topic(server: &Client, arn: &str) -> Result<Topic, Error> {
         server,
         QueryService::Sns,
         "ListSubscriptionsByTopic",
-        &asked,
+        &params,
     )
     .await?
     {
@@ -230,9 +237,9 @@ async fn subscription(server: &Client, listed: &Element) -> Result<Subscription,
         .filter(|arn| arn.starts_with("arn:"));
     let mut attributes = Texts::new();
     if let Some(arn) = &arn {
-        let asked = parameters(&[("SubscriptionArn", arn)]);
+        let params = parameters(&[("SubscriptionArn", arn)]);
         let response = server
-            .query(QueryService::Sns, "GetSubscriptionAttributes", &asked)
+            .query(QueryService::Sns, "GetSubscriptionAttributes", &params)
             .await?;
         attributes = response.pairs("entry", "key", "value");
         let has_filter = attributes
@@ -254,10 +261,10 @@ async fn subscription(server: &Client, listed: &Element) -> Result<Subscription,
 
 async fn streams(server: &Client) -> Result<Vec<Stream>, Error> {
     let mut streams = Vec::new();
-    let mut asked = json!({});
+    let mut params = json!({});
     for _ in 0..PAGES_MAX {
         let page = server
-            .json(JsonService::Kinesis, "ListStreams", &asked)
+            .json(JsonService::Kinesis, "ListStreams", &params)
             .await?;
         let names: Vec<&str> = list(&page["StreamNames"])
             .filter_map(Value::as_str)
@@ -267,7 +274,7 @@ async fn streams(server: &Client) -> Result<Vec<Stream>, Error> {
         }
         match names.last() {
             Some(last) if page["HasMoreStreams"] == true => {
-                asked = json!({ "ExclusiveStartStreamName": last });
+                params = json!({ "ExclusiveStartStreamName": last });
             }
             _ => break,
         }
@@ -277,9 +284,9 @@ async fn streams(server: &Client) -> Result<Vec<Stream>, Error> {
 
 /// A stream, if there is one of that name, and whether it is ready for changes.
 pub(super) async fn stream(server: &Client, name: &str) -> Result<Option<(Stream, bool)>, Error> {
-    let asked = json!({ "StreamName": name });
+    let params = json!({ "StreamName": name });
     let response = match server
-        .json(JsonService::Kinesis, "DescribeStreamSummary", &asked)
+        .json(JsonService::Kinesis, "DescribeStreamSummary", &params)
         .await
     {
         Err(error) if error.is_missing() => return Ok(None),
@@ -287,7 +294,7 @@ pub(super) async fn stream(server: &Client, name: &str) -> Result<Option<(Stream
     };
     let summary = &response["StreamDescriptionSummary"];
     let tags = server
-        .json(JsonService::Kinesis, "ListTagsForStream", &asked)
+        .json(JsonService::Kinesis, "ListTagsForStream", &params)
         .await?;
     let tag = |tag: &Value| {
         let text = |key: &str| tag[key].as_str().map(str::to_owned);

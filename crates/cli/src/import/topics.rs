@@ -73,16 +73,16 @@ impl Importer<'_> {
     }
 
     async fn new_topic(&self, wanted: &Topic) -> Result<(String, Topic), Error> {
-        let mut asked = parameters(&[("Name", &wanted.name)]);
-        asked.extend(numbered(
+        let mut params = parameters(&[("Name", &wanted.name)]);
+        params.extend(numbered(
             "Attributes.entry",
             ["key", "value"],
             &plain(&wanted.attributes),
         ));
-        asked.extend(numbered("Tags.member", ["Key", "Value"], &wanted.tags));
+        params.extend(numbered("Tags.member", ["Key", "Value"], &wanted.tags));
         let response = self
             .server
-            .query(QueryService::Sns, "CreateTopic", &asked)
+            .query(QueryService::Sns, "CreateTopic", &params)
             .await?;
         let arn = response.text("TopicArn").unwrap_or_default();
         let topic = reading::topic(self.server, &arn).await?;
@@ -98,20 +98,24 @@ impl Importer<'_> {
         if (is_new || self.is_update) && !self.is_dry_run {
             let (attributes, tags) = split(&found);
             for (name, value) in &attributes {
-                let asked = [
+                let params = [
                     ("TopicArn", arn),
                     ("AttributeName", name),
                     ("AttributeValue", value),
                 ];
                 self.server
-                    .query(QueryService::Sns, "SetTopicAttributes", &parameters(&asked))
+                    .query(
+                        QueryService::Sns,
+                        "SetTopicAttributes",
+                        &parameters(&params),
+                    )
                     .await?;
             }
             if !tags.is_empty() {
-                let mut asked = parameters(&[("ResourceArn", arn)]);
-                asked.extend(numbered("Tags.member", ["Key", "Value"], &tags));
+                let mut params = parameters(&[("ResourceArn", arn)]);
+                params.extend(numbered("Tags.member", ["Key", "Value"], &tags));
                 self.server
-                    .query(QueryService::Sns, "TagResource", &asked)
+                    .query(QueryService::Sns, "TagResource", &params)
                     .await?;
             }
         }
@@ -143,14 +147,14 @@ impl Importer<'_> {
             |other: &&Subscription| other.protocol == wanted.protocol && other.endpoint == endpoint;
         let Some(existing) = at.subscriptions.iter().find(is_it) else {
             if !self.is_dry_run {
-                let mut asked = parameters(&[
+                let mut params = parameters(&[
                     ("TopicArn", topic_arn),
                     ("Protocol", &wanted.protocol),
                     ("Endpoint", &endpoint),
                 ]);
-                asked.extend(numbered("Attributes.entry", ["key", "value"], &attributes));
+                params.extend(numbered("Attributes.entry", ["key", "value"], &attributes));
                 self.server
-                    .query(QueryService::Sns, "Subscribe", &asked)
+                    .query(QueryService::Sns, "Subscribe", &params)
                     .await?;
             }
             return Ok((made, Vec::new()));
@@ -162,7 +166,7 @@ impl Importer<'_> {
         let found = differences(&attributes, &existing.attributes, is_default);
         if self.is_update && !self.is_dry_run {
             for Difference { what, wanted, .. } in &found {
-                let asked = [
+                let params = [
                     ("SubscriptionArn", arn.as_str()),
                     ("AttributeName", what),
                     ("AttributeValue", wanted),
@@ -171,7 +175,7 @@ impl Importer<'_> {
                     .query(
                         QueryService::Sns,
                         "SetSubscriptionAttributes",
-                        &parameters(&asked),
+                        &parameters(&params),
                     )
                     .await?;
             }
@@ -186,14 +190,14 @@ impl Importer<'_> {
             Some((there, _)) => there,
             None if self.is_dry_run => return Ok((Outcome::Made, Vec::new())),
             None => {
-                let mut asked = json!({ "StreamName": wanted.name });
+                let mut params = json!({ "StreamName": wanted.name });
                 if wanted.is_on_demand {
-                    asked["StreamModeDetails"] = json!({ "StreamMode": "ON_DEMAND" });
+                    params["StreamModeDetails"] = json!({ "StreamMode": "ON_DEMAND" });
                 } else {
-                    asked["ShardCount"] = json!(wanted.shards);
+                    params["ShardCount"] = json!(wanted.shards);
                 }
                 self.server
-                    .json(JsonService::Kinesis, "CreateStream", &asked)
+                    .json(JsonService::Kinesis, "CreateStream", &params)
                     .await?;
                 self.wait_until_ready(&wanted.name).await?
             }
@@ -217,19 +221,19 @@ impl Importer<'_> {
         difference: &Difference,
         wanted: &Stream,
     ) -> Result<(), Error> {
-        let mut asked = json!({ "StreamName": wanted.name });
+        let mut params = json!({ "StreamName": wanted.name });
         let action = match difference.what.as_str() {
             "mode" => {
-                asked = json!({ "StreamARN": there.arn, "StreamModeDetails": { "StreamMode": difference.wanted } });
+                params = json!({ "StreamARN": there.arn, "StreamModeDetails": { "StreamMode": difference.wanted } });
                 "UpdateStreamMode"
             }
             "shards" => {
-                asked["TargetShardCount"] = json!(wanted.shards);
-                asked["ScalingType"] = json!("UNIFORM_SCALING");
+                params["TargetShardCount"] = json!(wanted.shards);
+                params["ScalingType"] = json!("UNIFORM_SCALING");
                 "UpdateShardCount"
             }
             "retention in hours" => {
-                asked["RetentionPeriodHours"] = json!(wanted.retention_hours);
+                params["RetentionPeriodHours"] = json!(wanted.retention_hours);
                 if wanted.retention_hours > there.retention_hours {
                     "IncreaseStreamRetentionPeriod"
                 } else {
@@ -238,12 +242,12 @@ impl Importer<'_> {
             }
             _ => {
                 let (_, tags) = split(std::slice::from_ref(difference));
-                asked["Tags"] = json!(tags);
+                params["Tags"] = json!(tags);
                 "AddTagsToStream"
             }
         };
         self.server
-            .json(JsonService::Kinesis, action, &asked)
+            .json(JsonService::Kinesis, action, &params)
             .await
             .map(drop)
     }

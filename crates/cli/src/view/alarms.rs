@@ -68,7 +68,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             of,
         } => {
             let question = json!({ "name": queue, "to": tell, "count": wait });
-            let document = of.ask("alarms/ready", question).await?;
+            let document = of.query("alarms/ready", question).await?;
             shown(&of.at, &document, |CreatedAlarms { names }| {
                 format!("{} alarms: {}\n", names.len(), names.join(", "))
             })?

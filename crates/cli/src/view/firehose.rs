@@ -89,7 +89,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 record
             };
             let question = json!({ "name": name, "record": record });
-            let document = of.ask("firehose/preview", question).await?;
+            let document = of.query("firehose/preview", question).await?;
             shown(&of.at, &document, preview)?
         }
         Command::Replay { name, of } => {

@@ -39,7 +39,7 @@ impl Release {
             json!({ "name": self.name, "messages": self.message_ids, "group": self.group });
         shown(
             &self.of.at,
-            &self.of.ask("queues/release-messages", request).await?,
+            &self.of.query("queues/release-messages", request).await?,
             |result: &Released| format!("released {}\n", result.released.join(", ")),
         )
     }

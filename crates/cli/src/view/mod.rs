@@ -75,7 +75,7 @@ impl Of {
     }
 
     /// Calls an admin operation for the selected account and region.
-    pub(crate) async fn ask(&self, name: &str, more: Value) -> Result<Value, Error> {
+    pub(crate) async fn query(&self, name: &str, more: Value) -> Result<Value, Error> {
         let client = self.client().await?;
         let credentials = client.credentials().await?.unwrap_or_default();
         let access_key = self
@@ -95,7 +95,7 @@ impl Of {
         let (mut page, mut all) = (Page::default(), Vec::new());
         let mut request = more.as_object().cloned().unwrap_or_default();
         for _ in 0..PAGES_MAX {
-            page = parse(&self.ask(name, json!(request)).await?)?;
+            page = parse(&self.query(name, json!(request)).await?)?;
             if let Some(Value::Array(items)) = page.content.remove(key) {
                 all.extend(items);
             }
@@ -125,7 +125,7 @@ impl Of {
         name: &str,
         page: fn(&T) -> String,
     ) -> Result<String, Error> {
-        let document = self.ask(question, json!({ "name": name })).await?;
+        let document = self.query(question, json!({ "name": name })).await?;
         shown(&self.at, &document, page)
     }
 

@@ -64,7 +64,7 @@ impl Sample {
         };
         let response = self
             .of
-            .ask(
+            .query(
                 operation,
                 json!({ "name": name, "record": event, "policy": self.pattern }),
             )

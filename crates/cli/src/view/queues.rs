@@ -158,7 +158,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Show { name, of } => {
             let description = Description {
-                details: parse(&of.ask("queues/show", json!({ "name": name })).await?)?,
+                details: parse(&of.query("queues/show", json!({ "name": name })).await?)?,
                 attributes: attributes(&of, &name).await?,
             };
             shown(&of.at, &json!(description), page)?
@@ -173,7 +173,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             of,
         } => {
             let question = json!({ "name": name, "count": count, "after": after, "partition": partition, "state": state });
-            let document = of.ask("queues/peek", question).await?;
+            let document = of.query("queues/peek", question).await?;
             shown(&of.at, &document, |peek: &Peek| match &state {
                 Some(state)
                     if peek.messages.is_empty() && peek.unavailable_partitions.is_empty() =>

@@ -56,7 +56,7 @@ pub(super) struct Replayed {
 
 /// Resubmits the failed records of a delivery stream.
 pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
-    let document = of.ask("firehose/show", json!({ "name": name })).await?;
+    let document = of.query("firehose/show", json!({ "name": name })).await?;
     let Location {
         bucket,
         prefix,

@@ -83,7 +83,7 @@ impl Target {
     }
 
     async fn load_with(&self, group: &str, request: Value) -> Result<Value, Error> {
-        let document = self.of.ask(&format!("{group}/show"), request).await?;
+        let document = self.of.query(&format!("{group}/show"), request).await?;
         let Resource { arn, .. } = parse(&document)?;
         match arn.filter(|_| self.name.starts_with("arn:")) {
             Some(arn) if !is_same_resource(&arn, &self.name) => Err(Error::Message(format!(

@@ -61,7 +61,7 @@ pub(super) async fn check_arn(
         let why = format!("the ARN is in another region; add --region {region}");
         return Err(Error::Message(why));
     }
-    let Resource { arn } = parse(&of.ask(show, request).await?)?;
+    let Resource { arn } = parse(&of.query(show, request).await?)?;
     if arn != text {
         let why = format!(
             "the selected account has {arn}, not this ARN; use an access key of the ARN's account"

@@ -159,7 +159,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         Command::Show(selection) => {
             let (of, (group, name)) = (&selection.of, selection.resolve().await?);
             let request = json!({ "name": name, "group": group });
-            shown(&of.at, &of.ask("schedules/show", request).await?, details)?
+            shown(&of.at, &of.query("schedules/show", request).await?, details)?
         }
         Command::Create(settings) => create(*settings).await?,
         Command::Pause(selection) => set_state(&selection, false).await?,
@@ -187,7 +187,7 @@ async fn list(filter: &Filter) -> Result<String, Error> {
             "text": filter.text, "group": filter.group, "state": filter.failing.then_some("failing"),
             "after": all.after, "count": limit.saturating_sub(all.schedules.len()),
         });
-        let page: ScheduleList = parse(&of.ask("schedules/list", request).await?)?;
+        let page: ScheduleList = parse(&of.query("schedules/list", request).await?)?;
         all.schedules.extend(page.schedules);
         (all.origin, all.after) = (page.origin, page.after);
         if all.after.is_none() || all.schedules.len() >= limit {

@@ -118,8 +118,8 @@ struct StreamWithLag {
 async fn show(of: &Of, name: &str) -> Result<String, Error> {
     let request = json!({ "name": name });
     let (details, lag) = tokio::join!(
-        of.ask("streams/show", request.clone()),
-        of.ask("streams/consumers", request)
+        of.query("streams/show", request.clone()),
+        of.query("streams/consumers", request)
     );
     let details = parse(&details?)?;
     let lag = match lag {
@@ -356,7 +356,7 @@ async fn peek(
     let shards: Vec<String> = match shard {
         Some(shard) => vec![shard.to_owned()],
         None => {
-            let stream = of.ask("streams/show", json!({ "name": name })).await?;
+            let stream = of.query("streams/show", json!({ "name": name })).await?;
             let shards = parse::<StreamDetails>(&stream)?.shards;
             shards.into_iter().map(|shard| shard.shard).collect()
         }

@@ -25,9 +25,9 @@ use tokio::sync::Notify;
 use crate::stored_membership::Membership;
 
 /// Timeout of one request.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between attempts. Polling is the only way to learn that another process has started to listen.
-const ASK_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Creates or joins a cluster, and owns the membership that is stored in the data directory.
 pub struct Bootstrap {
@@ -142,7 +142,7 @@ impl Bootstrap {
                 return Ok(found);
             }
             // Woken early when the founder adopts this node.
-            let _ = tokio::time::timeout(ASK_PAUSE, self.adopted.notified()).await;
+            let _ = tokio::time::timeout(RETRY_DELAY, self.adopted.notified()).await;
         }
     }
 
@@ -174,10 +174,10 @@ impl Bootstrap {
         let others = first_members
             .iter()
             .filter(|address| **address != self.address);
-        let asked = others.map(|address| async move { (address, self.hello(address).await) });
+        let requests = others.map(|address| async move { (address, self.hello(address).await) });
         let mut complete = true;
         let mut format = Some(FORMAT);
-        for (address, reply) in futures::future::join_all(asked).await {
+        for (address, reply) in futures::future::join_all(requests).await {
             match reply {
                 // The founder has this node among its members and is about to adopt it.
                 Some(reply)
@@ -288,11 +288,11 @@ impl Bootstrap {
             let (peer, body) = (self.peers.get(address), body.clone());
             async move {
                 while peer
-                    .call(Class::Request, method::ADOPT, 0, body.clone(), ASK_TIMEOUT)
+                    .call(Class::Request, method::ADOPT, 0, body.clone(), RPC_TIMEOUT)
                     .await
                     .is_err()
                 {
-                    tokio::time::sleep(ASK_PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         });
@@ -361,7 +361,7 @@ impl Bootstrap {
 
 /// Requests a process's identity. No version reads the request's body.
 pub(crate) async fn identify(peer: &Peer) -> Option<proto::HelloReply> {
-    let reply = peer.call(Class::Request, method::HELLO, 0, Bytes::new(), ASK_TIMEOUT);
+    let reply = peer.call(Class::Request, method::HELLO, 0, Bytes::new(), RPC_TIMEOUT);
     proto::HelloReply::decode(reply.await.ok()?).ok()
 }
 

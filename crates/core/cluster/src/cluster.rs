@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use levada_router::proto::TimeZoneDatabase;
-use levada_router::{AskSpace, CatalogChange, Duties, Router, Watcher, method};
+use levada_router::{CatalogChange, DiskSpaceProbe, Duties, Router, Watcher, method};
 use levada_types::{NodeId, PartitionId};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -54,14 +54,18 @@ pub struct State {
     /// The node's data directory.
     pub(crate) data_dir: PathBuf,
     /// Returns the free space of the data directory's file system.
-    pub(crate) space: Arc<AskSpace>,
+    pub(crate) space: Arc<DiskSpaceProbe>,
     /// The health of the members.
     pub(crate) health: Health,
 }
 
 impl State {
     /// Creates the state of a node with this data directory.
-    pub fn new(data_dir: PathBuf, space: Arc<AskSpace>, repair_after: Option<Duration>) -> Self {
+    pub fn new(
+        data_dir: PathBuf,
+        space: Arc<DiskSpaceProbe>,
+        repair_after: Option<Duration>,
+    ) -> Self {
         Self {
             members_changed: Notify::new(),
             placement_changed: Notify::new(),

@@ -21,14 +21,14 @@ use crate::report::{self, ClusterReport};
 /// How long all members must have supported a newer format before the cluster upgrades to it.
 const ROLLBACK_WINDOW: Duration = Duration::from_secs(3_600);
 /// Interval at which the members are queried for the formats that they support.
-const ASK_EVERY: Duration = Duration::from_secs(30);
+const QUERY_INTERVAL: Duration = Duration::from_secs(30);
 /// How often a leader checks whether the catalog has a newer format than its partitions.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the process ends.
 pub async fn upgrade_formats(cluster: Cluster) {
     let router = cluster.router.clone();
-    let (mut known_since, mut asked) = (None, None::<Instant>);
+    let (mut known_since, mut queried_at) = (None, None::<Instant>);
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let catalog = router.catalog().group();
@@ -36,8 +36,10 @@ pub async fn upgrade_formats(cluster: Cluster) {
         let is_frozen = catalog.read(|partition| partition.is_catalog_frozen());
         if format_of(catalog) >= FORMAT || !catalog.is_leader() {
             known_since = None;
-        } else if is_frozen || asked.is_none_or(|asked| asked.elapsed() >= ASK_EVERY) {
-            asked = Some(Instant::now());
+        } else if is_frozen
+            || queried_at.is_none_or(|queried_at| queried_at.elapsed() >= QUERY_INTERVAL)
+        {
+            queried_at = Some(Instant::now());
             let format = known_by_all(&report::gather(&cluster).await);
             let newer = format.filter(|format| *format > format_of(catalog));
             known_since = newer.map(|_| known_since.unwrap_or_else(Instant::now));

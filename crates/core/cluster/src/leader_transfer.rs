@@ -13,7 +13,7 @@ use prost::Message as _;
 /// The maximum number of entries by which the next leader may lag.
 const LAG_MAX: u64 = 64;
 /// Timeout of the request that makes a leader start a transfer.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a leader that is shutting down waits for another node to take over a partition.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long each attempt of a transfer waits for the current leader to change, and then for the next one.
@@ -112,7 +112,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
         let requested = match route.group() {
             _ if leader == to => break,
             Some(group) if leader == router.node() => begin(router, &group, to).await,
-            _ => ask(router, leader, partition, to).await,
+            _ => request_transfer(router, leader, partition, to).await,
         };
         // A former leader rejects the request, but its successor may accept it.
         if requested.is_err() && route.leader() == Some(leader) {
@@ -152,7 +152,7 @@ async fn begin(router: &Router, group: &Group, to: NodeId) -> Result<(), String>
     Ok(())
 }
 
-async fn ask(
+async fn request_transfer(
     router: &Router,
     leader: NodeId,
     partition: PartitionId,
@@ -169,7 +169,7 @@ async fn ask(
             method::HAND_OVER,
             partition.0,
             body,
-            ASK_TIMEOUT,
+            RPC_TIMEOUT,
         )
         .await
         .map_err(|e| format!("the request to the leader {leader} failed: {e}"))?;

@@ -24,7 +24,7 @@ use crate::group_members::follow_catalog;
 /// Interval at which the leader is queried whether a replica may be deleted.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Timeout of that request.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the tasks of a newly opened replica.
 pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
@@ -213,7 +213,7 @@ async fn is_released(router: &Router, route: &Route) -> bool {
             method::RELEASE,
             partition,
             body,
-            ASK_TIMEOUT,
+            RPC_TIMEOUT,
         )
         .await;
     matches!(

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use levada_replica::{CommitStatus, KnownCommits};
-use levada_router::{AskSpace, FREE_SPACE_RESERVE_BYTES, proto};
+use levada_router::{DiskSpaceProbe, FREE_SPACE_RESERVE_BYTES, proto};
 use levada_rpc::{Fence, Peers};
 use levada_storage::DataDir;
 use levada_storage::disk::{dir_bytes, remove_dir};
@@ -110,7 +110,7 @@ async fn discover(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<Strin
 }
 
 /// Sets the data of a fenced node aside, so that the directory belongs to a new node.
-pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &AskSpace) -> Result<(), String> {
+pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &DiskSpaceProbe) -> Result<(), String> {
     let stored = Membership::of(dir.node())?;
     let (cluster, mut membership) = stored.ok_or("the node has not joined a cluster")?;
     membership.fenced = Some(fenced.clone());
@@ -133,7 +133,7 @@ pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &AskSpace) -> Result<(
     Ok(())
 }
 
-fn discard_if_crowded(aside: &Path, space: &AskSpace) -> io::Result<bool> {
+fn discard_if_crowded(aside: &Path, space: &DiskSpaceProbe) -> io::Result<bool> {
     let needed = dir_bytes(aside)? + 2 * FREE_SPACE_RESERVE_BYTES;
     let is_crowded = space(aside)?.free_bytes < needed;
     if is_crowded {

@@ -24,12 +24,12 @@ use crate::stored_membership::Membership;
 use crate::{Cluster, StartError};
 
 /// The query interval while the catalog has no reachable leader, or after the node has learned of its removal.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 /// The query interval while the node appears healthy. After a restart, a leader that it only remembers appears
 /// reachable.
-const ASK_ANYWAY_EVERY: Duration = Duration::from_secs(10);
+const HEALTHY_QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout of one request.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The message for the operator of a removed node.
 pub fn farewell(node: NodeId, removed_at: u64) -> String {
@@ -92,7 +92,7 @@ fn standing_of(router: &Router, request: &proto::StandingRequest) -> proto::Stan
 /// Waits until this node is removed from the cluster, then stores that fact and cancels `State::removal_stored`.
 pub async fn watch_standing(cluster: Cluster, bootstrap: Arc<Bootstrap>, configured: Vec<String>) {
     let (router, state) = (&cluster.router, &cluster.state);
-    let at = ask_until_removed(&cluster, &configured).await;
+    let at = poll_until_removed(&cluster, &configured).await;
     state.removed.send_replace(Some(at));
     tracing::warn!("{}", farewell(router.node(), at));
     let stored = bootstrap.update(|membership| {
@@ -109,26 +109,30 @@ pub async fn watch_standing(cluster: Cluster, bootstrap: Arc<Bootstrap>, configu
     state.gone.cancel();
 }
 
-async fn ask_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
+async fn poll_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
     let (router, state) = (&cluster.router, &cluster.state);
-    let mut asked_at: Option<Instant> = None;
+    let mut queried_at: Option<Instant> = None;
     loop {
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(QUERY_INTERVAL).await;
         let is_noted = state.removed.borrow().is_some();
         let is_well = !is_noted && router.is_healthy(router.catalog().group().leader());
-        if is_well && asked_at.is_some_and(|at| at.elapsed() < ASK_ANYWAY_EVERY) {
+        if is_well && queried_at.is_some_and(|at| at.elapsed() < HEALTHY_QUERY_INTERVAL) {
             continue;
         }
-        asked_at = Some(Instant::now());
+        queried_at = Some(Instant::now());
         let mut addresses: BTreeSet<String> = configured.iter().cloned().collect();
         let members = router.members().all();
         let own = members.get(&router.node()).cloned();
         addresses.extend(members.into_values());
-        let asked = addresses
+        let requests = addresses
             .iter()
             .filter(|address| Some(*address) != own.as_ref())
-            .map(|address| ask(router, address));
-        for reply in futures::future::join_all(asked).await.into_iter().flatten() {
+            .map(|address| query_membership_status(router, address));
+        for reply in futures::future::join_all(requests)
+            .await
+            .into_iter()
+            .flatten()
+        {
             if reply.cluster != 0 && reply.cluster != router.members().cluster() {
                 tracing::error!(
                     "a configured peer belongs to cluster {:016x}, but this data directory belongs to cluster {:016x}; start each node with a data directory from the same cluster, or an empty one",
@@ -142,7 +146,7 @@ async fn ask_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
     }
 }
 
-async fn ask(router: &Router, address: &str) -> Option<proto::StandingReply> {
+async fn query_membership_status(router: &Router, address: &str) -> Option<proto::StandingReply> {
     let request = proto::StandingRequest {
         node: router.node().0,
         cluster: router.members().cluster(),
@@ -150,7 +154,7 @@ async fn ask(router: &Router, address: &str) -> Option<proto::StandingReply> {
     let body = request.encode_to_vec().into();
     let peer = router.members().peers().get(address);
     let reply = peer
-        .call(Class::Request, method::STANDING, 0, body, ASK_TIMEOUT)
+        .call(Class::Request, method::STANDING, 0, body, RPC_TIMEOUT)
         .await
         .ok()?;
     proto::StandingReply::decode(reply).ok()

@@ -18,7 +18,7 @@ use crate::Cluster;
 use crate::replica_placement::plan_of;
 
 /// Timeout of one request.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of dropped-record counters in one member's report. `/metrics` has all of them.
 const DROPPED_MAX: usize = 50;
 
@@ -279,7 +279,7 @@ pub(crate) fn handle_request(cluster: &Cluster, body: Bytes) -> Result<Bytes, Re
 pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
     let router = &cluster.router;
     let dead = &cluster.state.health.dead();
-    let asked = router.members().all().into_keys().map(|node| async move {
+    let requests = router.members().all().into_keys().map(|node| async move {
         let reply = if node == router.node() {
             Ok((
                 of_this_node(cluster),
@@ -290,7 +290,7 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
             // Waiting for the timeout would delay every step of a repair.
             Err("unreachable for longer than peers.repair_after_secs".to_owned())
         } else {
-            ask(router, node).await
+            request_report(router, node).await
         };
         (node, reply)
     });
@@ -305,7 +305,7 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
         ..ClusterReport::default()
     };
     let plan = plan_of(cluster);
-    for (node, reply) in futures::future::join_all(asked).await {
+    for (node, reply) in futures::future::join_all(requests).await {
         let reply = reply
             .map(|(reply, ahead, error)| add_reply(&mut report.partitions, reply, ahead, error));
         report.members.insert(node, reply);
@@ -318,7 +318,10 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
     report
 }
 
-async fn ask(router: &Router, node: NodeId) -> Result<(proto::ReportReply, i64, u64), String> {
+async fn request_report(
+    router: &Router,
+    node: NodeId,
+) -> Result<(proto::ReportReply, i64, u64), String> {
     let peer = router
         .members()
         .peer(node)
@@ -327,7 +330,7 @@ async fn ask(router: &Router, node: NodeId) -> Result<(proto::ReportReply, i64, 
     let began = Instant::now();
     let body = proto::ReportRequest::default().encode_to_vec().into();
     let reply = peer
-        .call(Class::Request, method::REPORT, 0, body, ASK_TIMEOUT)
+        .call(Class::Request, method::REPORT, 0, body, RPC_TIMEOUT)
         .await
         .map_err(|e| e.to_string())?;
     let half_ms = u64::try_from(began.elapsed().as_millis() / 2).unwrap_or(u64::MAX);

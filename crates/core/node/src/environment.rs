@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use levada_cluster::StartError;
 use levada_replica::Host;
-use levada_router::AskSpace;
+use levada_router::DiskSpaceProbe;
 use levada_router::tier::TierOptions;
 use levada_rpc::{PeerOptions, Transport};
 use levada_storage::{
@@ -70,7 +70,7 @@ pub struct Environment {
     /// Opens the stores.
     pub open_stores: Arc<OpenStores>,
     /// Returns the free disk space.
-    pub space: Arc<AskSpace>,
+    pub space: Arc<DiskSpaceProbe>,
     /// The master keys, if the data directory is encrypted.
     pub master_keys: Option<MasterKeys>,
     /// The object store and settings of tiered storage, if it is enabled.

@@ -20,7 +20,7 @@ mod status;
 pub use environment::{Environment, OpenStores, StorePaths, Stores};
 pub use figures::NodeStats;
 pub use levada_cluster::{MemberHealth, RepairStatus, StartError};
-pub use levada_router::AskSpace;
+pub use levada_router::DiskSpaceProbe;
 pub use node::Node;
 pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};
 pub use start_phase::StartPhase;

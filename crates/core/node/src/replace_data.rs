@@ -110,7 +110,7 @@ async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool
         .collect();
     let deadline = Instant::now() + SPARE_PATIENCE;
     while !others.is_empty() {
-        let asked = others.iter().map(|address| {
+        let requests = others.iter().map(|address| {
             let peer = peers.get(address);
             async move {
                 peer.call(
@@ -124,7 +124,7 @@ async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool
                 .is_ok()
             }
         });
-        if futures::future::join_all(asked).await.contains(&true) {
+        if futures::future::join_all(requests).await.contains(&true) {
             return true;
         }
         if Instant::now() >= deadline {

@@ -122,9 +122,9 @@ impl Node {
                 *replica_counts.entry(*node).or_default() += 1;
             }
         }
-        let is = |node, asked: fn(&MemberRow) -> bool| {
+        let is = |node, predicate: fn(&MemberRow) -> bool| {
             let local_catalog = self.router.catalog();
-            local_catalog.read(|catalog| catalog.member(node).is_some_and(asked))
+            local_catalog.read(|catalog| catalog.member(node).is_some_and(predicate))
         };
         let members = self
             .router

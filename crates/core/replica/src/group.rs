@@ -437,8 +437,8 @@ impl Group {
         self.stand_for_election(true).await;
     }
 
-    async fn stand_for_election(&self, ask_first: bool) {
-        if let Err(error) = self.raft.trigger().elect(ask_first).await {
+    async fn stand_for_election(&self, pre_vote: bool) {
+        if let Err(error) = self.raft.trigger().elect(pre_vote).await {
             tracing::debug!(partition = %self.id, %error, "the replica has stopped");
         }
     }

@@ -391,14 +391,17 @@ async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     told.await.expect("the replica is running");
     follower.group.watch_for_elections();
     // The lease and the election timeout together last twice `TIMEOUT_MS`.
-    let asked = tokio::time::timeout(Duration::from_millis(3 * TIMEOUT_MS), voters.accept());
-    assert!(asked.await.is_err(), "the election timer must be stopped");
+    let vote_request = tokio::time::timeout(Duration::from_millis(3 * TIMEOUT_MS), voters.accept());
+    assert!(
+        vote_request.await.is_err(),
+        "the election timer must be stopped"
+    );
     // A request from a stale leader does not postpone the election.
     let stale = follower.append(1, Some(id(1, 0)), &[], id(1, 0)).await;
     assert!(stale.is_err());
     follower.group.watch_for_elections();
-    let asked = tokio::time::timeout(PATIENCE, voters.accept()).await;
-    asked.expect("a vote request").expect("a connection");
+    let vote_request = tokio::time::timeout(PATIENCE, voters.accept()).await;
+    vote_request.expect("a vote request").expect("a connection");
     follower.stop().await;
 }
 

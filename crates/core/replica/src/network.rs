@@ -173,7 +173,7 @@ impl Connection {
             .map_err(rpc_error)
     }
 
-    async fn ask_vote(
+    async fn request_vote(
         &self,
         method: u32,
         rpc: VoteRequest<TypeConfig>,
@@ -273,7 +273,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.ask_vote(method::VOTE, rpc, option).await
+        self.request_vote(method::VOTE, rpc, option).await
     }
 
     async fn pre_vote(
@@ -281,7 +281,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.ask_vote(method::PRE_VOTE, rpc, option).await
+        self.request_vote(method::PRE_VOTE, rpc, option).await
     }
 
     async fn full_snapshot(

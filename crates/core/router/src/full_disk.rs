@@ -111,7 +111,7 @@ async fn trim(router: &Router, route: &Route, written: &mut u64) -> Result<(), R
             })
             .collect();
         let reply: BlockCountsReply = router
-            .ask_leader_for(
+            .query_leader(
                 partition,
                 method::BLOCK_COUNTS,
                 &BlockCountsRequest { blocks },

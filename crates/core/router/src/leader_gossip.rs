@@ -15,7 +15,7 @@ use crate::{Router, method, proto};
 /// After this time a member responds even if nothing has changed.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a request; longer than [`LONG_POLL_TIMEOUT`].
-const ASK_TIMEOUT: Duration = Duration::from_secs(7);
+const RPC_TIMEOUT: Duration = Duration::from_secs(7);
 /// Delay after a response, which limits the polling rate when a member's leadership changes frequently.
 const PAUSE: Duration = Duration::from_millis(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ pub async fn follow_leaders(router: Router, address: String) {
             .into();
         let peer = router.members().peers().get(&address);
         let reply = peer
-            .call(Class::Request, method::LEADERSHIP, 0, body, ASK_TIMEOUT)
+            .call(Class::Request, method::LEADERSHIP, 0, body, RPC_TIMEOUT)
             .await;
         match reply.map(proto::LeadershipReply::decode) {
             Ok(Ok(reply)) => {

@@ -26,13 +26,13 @@ impl Router {
     ///
     /// # Errors
     /// Like [`Self::query_leader_bytes`]; also fails if the response cannot be decoded.
-    pub async fn ask_leader_for<T: prost::Message + Default>(
+    pub async fn query_leader<T: prost::Message + Default>(
         &self,
         partition: PartitionId,
         method: u32,
         request: &impl prost::Message,
     ) -> Result<T, RouteError> {
-        let response = self.ask_leader(partition, method, request).await?;
+        let response = self.query_leader_bytes(partition, method, request).await?;
         T::decode(response).map_err(|error| RouteError::Unreadable(error.to_string()))
     }
 
@@ -42,7 +42,7 @@ impl Router {
     /// # Errors
     /// Fails immediately if a leader returns a permanent error or is overloaded.
     #[boxed]
-    pub async fn ask_leader(
+    pub async fn query_leader_bytes(
         &self,
         partition: PartitionId,
         method: u32,

@@ -74,7 +74,7 @@ pub use reclaim::reclaim_space;
 pub use records::{BlockRead, Records};
 pub use resolver::NO_RELEASE_CANARY;
 pub use resource_name::resource_name;
-pub use room::{AskSpace, FREE_SPACE_RESERVE_BYTES, watch_space};
+pub use room::{DiskSpaceProbe, FREE_SPACE_RESERVE_BYTES, watch_space};
 pub use router::{Change, REQUEST_TIMEOUT, Router, RouterComponents, unexpected};
 pub use standing::{StandingClaim, StandingClaims, Ticket};
 pub use supervisor::{Supervisor, TaskFailures};

@@ -31,7 +31,7 @@ const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 const PAUSE_FORMAT: u32 = 6;
 
 /// Returns the free and total space of a directory's file system.
-pub type AskSpace = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
+pub type DiskSpaceProbe = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
 
 impl Router {
     /// Whether this node's free space is below the reserve.
@@ -118,11 +118,11 @@ impl Router {
 }
 
 /// Monitors free disk space until the node stops.
-pub async fn watch_space(router: Router, dir: PathBuf, ask: Arc<AskSpace>) {
+pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe>) {
     let mut space = SpaceWatch::new(FREE_SPACE_RESERVE_BYTES);
     loop {
         let mut interval = LOOK_EVERY;
-        match ask(&dir) {
+        match probe(&dir) {
             Ok(found) => {
                 let room = space.judge(found);
                 let was = router.shared.disk_full.swap(!room, Ordering::Relaxed);

@@ -64,7 +64,7 @@ fn main() -> io::Result<()> {
         let begun = Instant::now();
         let mut found = 0;
         for message in 0..MESSAGES {
-            found += ask(&index, message.wrapping_mul(7_919) % groups);
+            found += match_message(&index, message.wrapping_mul(7_919) % groups);
         }
         let each_us = begun.elapsed().as_secs_f64() * 1e6 / f64::from(MESSAGES);
         let matching = f64::from(found) / f64::from(MESSAGES);
@@ -104,7 +104,7 @@ fn filled(
     index
 }
 
-fn ask(index: &FilterIndex<u64>, group: u32) -> u32 {
+fn match_message(index: &FilterIndex<u64>, group: u32) -> u32 {
     let tenant = format!("t{group}");
     let price = format!("{group}.5");
     let attribute = |name, data_type, value| FilterAttribute {

@@ -13,7 +13,7 @@ use crate::rows::Row;
 use crate::transaction::Transaction;
 
 /// The delay before retrying when the catalog is unavailable.
-const ASK_AGAIN: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The catalog row of the auth mode.
 #[derive(Serialize, Deserialize)]
@@ -118,7 +118,7 @@ impl Identity {
                     break (mode, false);
                 }
                 // The cluster has no majority yet.
-                Err(IdentityError::Route(_)) => tokio::time::sleep(ASK_AGAIN).await,
+                Err(IdentityError::Route(_)) => tokio::time::sleep(RETRY_DELAY).await,
             }
         };
         let _ = self.settled.set(mode);

@@ -25,7 +25,7 @@ use crate::transaction::{Transaction, Values};
 const LOOK_MAX: Duration = Duration::from_secs(5);
 /// How often a node confirms that its local catalog is current, and how long it trusts that catalog without a
 /// confirmation. After that, a key's permissions may have been revoked.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+const CATCH_UP_INTERVAL: Duration = Duration::from_secs(5);
 const TRUSTED_FOR: Duration = Duration::from_secs(30);
 /// Under `enforce`, how often a node renews its [`Lease`].
 const RENEW_EVERY: Duration = Duration::from_secs(1);
@@ -259,10 +259,10 @@ impl Identity {
     /// Brings the local catalog up to date with the leader. Concurrent callers share one request, however many unknown
     /// keys arrive.
     async fn look_at_leader(&self) -> Result<(), RouteError> {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let look = async {
             let mut looked = self.looked.lock().await;
-            if looked.is_some_and(|began| began > asked) {
+            if looked.is_some_and(|began| began > requested_at) {
                 return Ok(());
             }
             let began = Instant::now();
@@ -317,7 +317,12 @@ impl Identity {
                 self.note_current(began);
             }
             let is_enforced = self.mode() == AuthMode::Enforce;
-            tokio::time::sleep(if is_enforced { RENEW_EVERY } else { ASK_EVERY }).await;
+            tokio::time::sleep(if is_enforced {
+                RENEW_EVERY
+            } else {
+                CATCH_UP_INTERVAL
+            })
+            .await;
         }
     }
 

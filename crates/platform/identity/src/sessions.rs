@@ -209,7 +209,7 @@ impl Transaction<'_> {
         let tagging = (!request.tags.is_empty()).then_some(TAG);
         let identifying = source_identity.and(Some(SET_SOURCE_IDENTITY));
         for action in std::iter::once(ASSUME).chain(tagging).chain(identifying) {
-            let asked = iam::Request {
+            let iam_request = iam::Request {
                 caller: iam::Caller::Aws {
                     account: &caller.account.to_string(),
                     names: &[&names[0], &names[1]],
@@ -218,8 +218,12 @@ impl Transaction<'_> {
                 resource: &arn,
                 context: &context,
             };
-            let is_trusted = trust.evaluate(&asked).outcome == Outcome::Allow;
-            if !is_trusted || caller.authorize(&asked, account, Some(&trust)).is_err() {
+            let is_trusted = trust.evaluate(&iam_request).outcome == Outcome::Allow;
+            if !is_trusted
+                || caller
+                    .authorize(&iam_request, account, Some(&trust))
+                    .is_err()
+            {
                 return Err(denied_to(action));
             }
         }

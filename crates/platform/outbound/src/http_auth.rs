@@ -20,12 +20,12 @@ pub(super) fn authorization_header(
     uri: &str,
     client_nonce: &str,
 ) -> Option<String> {
-    let asked: Vec<&str> = headers
+    let challenges: Vec<&str> = headers
         .get_all(header::WWW_AUTHENTICATE)
         .iter()
         .filter_map(|value| value.to_str().ok())
         .collect();
-    let schemes: Vec<(&str, &str)> = asked
+    let schemes: Vec<(&str, &str)> = challenges
         .iter()
         .map(|text| text.trim().split_once(' ').unwrap_or((text.trim(), "")))
         .collect();
@@ -144,7 +144,7 @@ fn split(text: &str) -> Vec<(String, String)> {
 mod tests {
     use super::*;
 
-    fn asked(values: &[&str]) -> HeaderMap {
+    fn challenge_headers(values: &[&str]) -> HeaderMap {
         let mut headers = HeaderMap::new();
         for value in values {
             headers.append(header::WWW_AUTHENTICATE, value.parse().unwrap());
@@ -154,7 +154,7 @@ mod tests {
 
     fn header_for(values: &[&str]) -> Option<String> {
         authorization_header(
-            &asked(values),
+            &challenge_headers(values),
             ("Mufasa", "Circle of Life"),
             "/dir",
             "0a4f113b",

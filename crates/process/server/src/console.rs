@@ -43,7 +43,7 @@ impl levada_gateway::Console for Console {
                 },
                 endpoint: visit.endpoint,
             };
-            let response = self.0.handle(&request, &Asked(desk)).await;
+            let response = self.0.handle(&request, &ConsoleBackend(desk)).await;
             ConsoleResponse {
                 status: response.status,
                 content_type: response.content_type,
@@ -56,11 +56,16 @@ impl levada_gateway::Console for Console {
 }
 
 /// Executes the console's requests on behalf of the current visitor.
-struct Asked<'d>(Desk<'d>);
+struct ConsoleBackend<'d>(Desk<'d>);
 
-impl Documents for Asked<'_> {
-    fn ask<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {
-        Box::pin(async move { self.0.ask(view, &question).await.map_err(to_console_error) })
+impl Documents for ConsoleBackend<'_> {
+    fn fetch<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {
+        Box::pin(async move {
+            self.0
+                .query_view(view, &question)
+                .await
+                .map_err(to_console_error)
+        })
     }
 
     fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> ResponseFuture<'a> {

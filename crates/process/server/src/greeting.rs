@@ -38,7 +38,7 @@ fn greeting(config: &Config, http: SocketAddr, auth: AuthMode) -> String {
         _ => "AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any".to_owned(),
     };
     // Levada's commands use the default port unless an option specifies another.
-    let asked = if own == "http://127.0.0.1:4566" {
+    let endpoint_option = if own == "http://127.0.0.1:4566" {
         String::new()
     } else {
         format!(" --endpoint {own}")
@@ -56,7 +56,7 @@ Levada {version} is ready: SQS, SNS and Kinesis at {endpoint}
   Data     {data}
   Try it   export {keys} AWS_DEFAULT_REGION={region}
            aws --endpoint-url {endpoint} sqs create-queue --queue-name orders
-  Inspect  levada queues list{asked}
+  Inspect  levada queues list{endpoint_option}
 {console}  Stop     Ctrl-C
 
 ",

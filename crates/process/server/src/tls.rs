@@ -99,7 +99,7 @@ pub(crate) async fn look_again<E: Display + Send + 'static>(
     ticks.tick().await;
     let mut told = String::new();
     loop {
-        let is_asked = tokio::select! {
+        let is_requested = tokio::select! {
             _ = ticks.tick() => false,
             () = hung_up(hangup.as_mut()) => true,
         };
@@ -108,10 +108,10 @@ pub(crate) async fn look_again<E: Display + Send + 'static>(
         let Ok(reloaded) = reloaded else { continue };
         match reloaded {
             Ok(true) => info!("reloaded the TLS certificate for {whom}"),
-            Ok(false) if is_asked => info!("the TLS certificate files have not changed"),
+            Ok(false) if is_requested => info!("the TLS certificate files have not changed"),
             Ok(false) => {}
             // Logs an error once, instead of at every interval until it is fixed.
-            Err(e) if is_asked || told != e.to_string() => {
+            Err(e) if is_requested || told != e.to_string() => {
                 warn!(whom, error = %e, "failed to reload the TLS certificate; still using the previous one");
                 told = e.to_string();
                 continue;

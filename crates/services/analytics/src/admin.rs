@@ -97,11 +97,11 @@ async fn show(scope: &Scope, engine: Option<&Engine>, name: &str) -> Result<Valu
 async fn lag_ms(engine: Option<&Engine>, row: &Application) -> Option<u64> {
     let engine: &Engine = engine?;
     let (cluster, run) = (engine.cluster.as_ref()?, row.run.as_ref()?);
-    let asked = async {
+    let lag_query = async {
         let job = cluster.job(&run.job).await.ok()??;
         cluster.lag_ms(&job).await.ok()?
     };
-    tokio::time::timeout(LAG_WAIT_MAX, asked).await.ok()?
+    tokio::time::timeout(LAG_WAIT_MAX, lag_query).await.ok()?
 }
 
 fn shown(row: &Application, lag_ms: Option<u64>) -> model::Application {

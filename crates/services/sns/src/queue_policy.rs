@@ -164,9 +164,9 @@ mod tests {
             (r#"{"Bool": {"aws:SecureTransport": "true"}}"#, true),
             (r#"{"Null": {"aws:PrincipalAccount": "false"}}"#, false),
         ] {
-            let asked = queue(1, Some(&allowing(condition)));
+            let target = queue(1, Some(&allowing(condition)));
             assert_eq!(
-                topic_may_send(&access(), &theirs, &asked),
+                topic_may_send(&access(), &theirs, &target),
                 allows,
                 "{condition}"
             );
@@ -206,10 +206,10 @@ mod tests {
         let timed = allowing(r#"{"NumericGreaterThan": {"aws:EpochTime": "1"}}"#);
         for (policy, holds_longer) in [(allowing("{}"), true), (timed, false)] {
             let cached = cached(&policy);
-            let asked = queue(1, Some(&policy));
-            assert!(cached.holds(&asked, cached.at_ms + TIMED_VERDICT_MS - 1));
+            let target = queue(1, Some(&policy));
+            assert!(cached.holds(&target, cached.at_ms + TIMED_VERDICT_MS - 1));
             assert_eq!(
-                cached.holds(&asked, cached.at_ms + TIMED_VERDICT_MS),
+                cached.holds(&target, cached.at_ms + TIMED_VERDICT_MS),
                 holds_longer
             );
         }

@@ -21,7 +21,7 @@ pub type ResponseFuture<'a> =
 /// Fetches data on behalf of one viewer, with that viewer's permissions.
 pub trait Documents: Send + Sync {
     /// The document of a view, such as `queues/list`, which `levada queues list --json` shows.
-    fn ask<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a>;
+    fn fetch<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a>;
 
     /// Calls an action of AWS's JSON protocols, such as `AmazonSQS.SendMessage`.
     fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> DocumentFuture<'a>;

@@ -52,7 +52,7 @@ pub(crate) async fn load(
         "only_dead_letter_queues": only_dead_letter_queues, "allow_stale": true,
     });
     let key = request.to_string();
-    view.or_before(&key, view.ask::<QueuePage>("topology/queues", request))
+    view.or_before(&key, view.fetch::<QueuePage>("topology/queues", request))
         .await
 }
 
@@ -60,6 +60,6 @@ pub(crate) async fn load(
 pub(crate) async fn refresh(view: &View<'_>) {
     // After a failure, the cache expires on its own.
     let _ = view
-        .ask::<serde_json::Value>("topology/checks", json!({}))
+        .fetch::<serde_json::Value>("topology/checks", json!({}))
         .await;
 }

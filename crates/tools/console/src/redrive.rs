@@ -134,7 +134,7 @@ pub(crate) async fn selected(
             json!({ "name": queue, "messages": input.selected, "to": input.destination() });
         (
             "sent",
-            view.ask::<Removed>("queues/redrive-messages", request)
+            view.fetch::<Removed>("queues/redrive-messages", request)
                 .await?,
         )
     };
@@ -148,7 +148,7 @@ pub(crate) async fn selected(
 }
 
 async fn delete(view: &View<'_>, queue: &str, messages: &[String]) -> Result<Removed, PageError> {
-    view.ask(
+    view.fetch(
         "queues/delete-messages",
         json!({ "name": queue, "messages": messages }),
     )

@@ -16,7 +16,7 @@ use crate::request::{Members, ROOT, Request, Who, in_path};
 use crate::words;
 
 /// How long a page waits for one document.
-const ASK_MAX: Duration = Duration::from_millis(2_500);
+const FETCH_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The default endpoint of CLI commands.
 const ENDPOINT_DEFAULT: &str = "http://127.0.0.1:4566";
 
@@ -101,16 +101,16 @@ impl<'a> View<'a> {
     }
 
     /// Fetches the document of a view for the selected scope.
-    pub(crate) async fn ask<T: DeserializeOwned>(
+    pub(crate) async fn fetch<T: DeserializeOwned>(
         &self,
         view: &str,
         more: Value,
     ) -> Result<T, PageError> {
-        parse(within(self.ask_slow(view, more)).await?)
+        parse(within(self.fetch_slow(view, more)).await?)
     }
 
-    /// Like [`Self::ask`], for an operation that has its own, longer timeouts.
-    pub(crate) async fn ask_slow<T: DeserializeOwned>(
+    /// Like [`Self::fetch`], for an operation that has its own, longer timeouts.
+    pub(crate) async fn fetch_slow<T: DeserializeOwned>(
         &self,
         view: &str,
         more: Value,
@@ -119,16 +119,16 @@ impl<'a> View<'a> {
         if let (Some(question), Value::Object(more)) = (question.as_object_mut(), more) {
             question.extend(more.into_iter().filter(|(_, value)| !value.is_null()));
         }
-        parse(self.documents.ask(view, question).await?)
+        parse(self.documents.fetch(view, question).await?)
     }
 
     /// Fetches a cluster-wide view, without adding the scope to the request.
-    pub(crate) async fn ask_plain<T: DeserializeOwned>(
+    pub(crate) async fn fetch_global<T: DeserializeOwned>(
         &self,
         view: &str,
         question: Value,
     ) -> Result<T, PageError> {
-        parse(within(self.documents.ask(view, question)).await?)
+        parse(within(self.documents.fetch(view, question)).await?)
     }
 
     /// Calls an action of AWS's API.
@@ -140,7 +140,7 @@ impl<'a> View<'a> {
     pub(crate) async fn or_before<T: Any + Send + Sync>(
         &self,
         name: &str,
-        asked: impl Future<Output = Result<T, PageError>>,
+        pending: impl Future<Output = Result<T, PageError>>,
     ) -> Result<Arc<T>, PageError> {
         let key = format!(
             "{:?} {:?} {} {name}",
@@ -148,7 +148,7 @@ impl<'a> View<'a> {
             self.scope,
             type_name::<T>()
         );
-        match asked.await {
+        match pending.await {
             Ok(document) => {
                 let document = Arc::new(document);
                 self.cache.put(key, document.clone(), self.now_ms);
@@ -282,12 +282,17 @@ pub(crate) fn parse<T: DeserializeOwned>(response: Value) -> Result<T, PageError
     })
 }
 
-async fn within(asked: impl Future<Output = Result<Value, PageError>>) -> Result<Value, PageError> {
+async fn within(
+    pending: impl Future<Output = Result<Value, PageError>>,
+) -> Result<Value, PageError> {
     let silence = |_| PageError {
         status: 504,
-        why: format!("the request timed out after {} s", ASK_MAX.as_secs_f32()),
+        why: format!(
+            "the request timed out after {} s",
+            FETCH_TIMEOUT.as_secs_f32()
+        ),
     };
-    tokio::time::timeout(ASK_MAX, asked)
+    tokio::time::timeout(FETCH_TIMEOUT, pending)
         .await
         .map_err(silence)?
 }

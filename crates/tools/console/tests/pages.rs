@@ -17,7 +17,7 @@ const SCRIPT: &str = "<script>alert(1)</script>";
 #[derive(Default)]
 struct Fixed {
     documents: Mutex<BTreeMap<&'static str, Result<Value, PageError>>>,
-    asked: Mutex<Vec<(String, Value)>>,
+    recorded: Mutex<Vec<(String, Value)>>,
 }
 
 impl Fixed {
@@ -52,7 +52,10 @@ impl Fixed {
     }
 
     fn handle(&self, name: &str, question: Value) -> Result<Value, PageError> {
-        self.asked.lock().unwrap().push((name.to_owned(), question));
+        self.recorded
+            .lock()
+            .unwrap()
+            .push((name.to_owned(), question));
         let documents = self.documents.lock().unwrap();
         let unknown = || {
             Err(PageError {
@@ -65,7 +68,7 @@ impl Fixed {
 }
 
 impl Documents for Fixed {
-    fn ask<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {
+    fn fetch<'a>(&'a self, view: &'a str, question: Value) -> DocumentFuture<'a> {
         Box::pin(std::future::ready(self.handle(view, question)))
     }
 
@@ -263,7 +266,7 @@ async fn read_only_console_rejects_forms() {
     let purge = request("/queues/orders", Some("do=purge&name=orders"));
     let response = Console::new(false).handle(&purge, &documents).await;
     assert_eq!(
-        (response.status, documents.asked.lock().unwrap().len()),
+        (response.status, documents.recorded.lock().unwrap().len()),
         (403, 0)
     );
     documents.put("AmazonSQS.PurgeQueue", Value::Null);
@@ -272,12 +275,12 @@ async fn read_only_console_rejects_forms() {
         (response.status, response.location.as_deref()),
         (303, Some("/console/queues/orders?notice=purged"))
     );
-    let mut requests = documents.asked.lock().unwrap().clone();
+    let mut requests = documents.recorded.lock().unwrap().clone();
     assert_eq!(requests.pop().unwrap().0, "topology/checks");
-    let asked = requests.pop().unwrap();
+    let recorded = requests.pop().unwrap();
     let url = "http://127.0.0.1:4566/000000000000/orders";
     assert_eq!(
-        asked,
+        recorded,
         (
             "AmazonSQS.PurgeQueue".to_owned(),
             json!({ "QueueUrl": url })
@@ -313,7 +316,7 @@ async fn redrive_forms_accept_plain_message_ids() {
             .handle(&request(url, Some("do=some&id=abc")), &documents)
             .await;
         assert_eq!(response.status, 303, "{url}");
-        let requests = documents.asked.lock().unwrap();
+        let requests = documents.recorded.lock().unwrap();
         assert!(
             requests
                 .iter()
@@ -332,7 +335,7 @@ async fn signed_out_viewer_gets_only_sign_in_form() {
     let response = Console::new(true).handle(&stranger, &documents).await;
     let page = text(&response);
     assert_eq!(
-        (response.status, documents.asked.lock().unwrap().len()),
+        (response.status, documents.recorded.lock().unwrap().len()),
         (401, 0)
     );
     assert_in_order(
@@ -361,6 +364,6 @@ async fn links_preserve_selected_region() {
         page.contains("levada queues list --region eu-west-1"),
         "{page}"
     );
-    let asked = documents.asked.lock().unwrap();
-    assert_eq!(asked[0].1["region"], "eu-west-1");
+    let recorded = documents.recorded.lock().unwrap();
+    assert_eq!(recorded[0].1["region"], "eu-west-1");
 }

@@ -245,7 +245,7 @@ impl Cluster {
         let url = self.http.address.join(&["jobs", id.as_str()], &[]);
         let cancelled = self
             .http
-            .ask(Method::PATCH, url, Body::Json(json!({})), CALL_MAX)
+            .request(Method::PATCH, url, Body::Json(json!({})), CALL_MAX)
             .await;
         match cancelled {
             // The job has already ended.
@@ -284,11 +284,11 @@ impl Cluster {
                 .collect::<Vec<_>>()
                 .chunks(METRICS_AT_ONCE)
             {
-                let asked = some.iter().map(|n| **n).collect::<Vec<_>>().join(",");
+                let metric_names = some.iter().map(|n| **n).collect::<Vec<_>>().join(",");
                 let url = self
                     .http
                     .address
-                    .join(&path, &[("get", &asked), ("agg", "max")]);
+                    .join(&path, &[("get", &metric_names), ("agg", "max")]);
                 let found: Vec<Metric> = self
                     .http
                     .read(Method::GET, url, Body::None, CALL_MAX)

@@ -77,12 +77,12 @@ impl Http {
         body: Body,
         time: Duration,
     ) -> Result<T, FlinkError> {
-        let reply = self.ask(method, url, body, time).await?;
+        let reply = self.request(method, url, body, time).await?;
         serde_json::from_value(reply).map_err(|error| self.foreign(error.to_string()))
     }
 
     #[boxed]
-    pub(crate) async fn ask(
+    pub(crate) async fn request(
         &self,
         method: Method,
         url: Url,

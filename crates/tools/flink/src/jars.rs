@@ -106,7 +106,7 @@ impl Cluster {
         let url = self.http.address.join(&["jars", &jar.0], &[]);
         let deleted = self
             .http
-            .ask(Method::DELETE, url, Body::None, CALL_MAX)
+            .request(Method::DELETE, url, Body::None, CALL_MAX)
             .await;
         deleted.map(drop)
     }

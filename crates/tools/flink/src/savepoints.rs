@@ -34,7 +34,7 @@ pub enum Savepoint {
 }
 
 #[derive(Deserialize)]
-struct Asked {
+struct TriggerResponse {
     #[serde(rename = "request-id")]
     request_id: Trigger,
 }
@@ -53,8 +53,9 @@ impl Cluster {
         trigger: &Trigger,
     ) -> Result<Trigger, FlinkError> {
         let body = json!({"drain": false, "targetDirectory": directory, "triggerId": trigger});
-        let asked: Asked = self.http.post(&["jobs", id.as_str(), "stop"], body).await?;
-        Ok(asked.request_id)
+        let triggered: TriggerResponse =
+            self.http.post(&["jobs", id.as_str(), "stop"], body).await?;
+        Ok(triggered.request_id)
     }
 
     /// Triggers a savepoint without stopping the job.
@@ -71,8 +72,8 @@ impl Cluster {
         let body =
             json!({"cancel-job": false, "target-directory": directory, "triggerId": trigger});
         let path = ["jobs", id.as_str(), "savepoints"];
-        let asked: Asked = self.http.post(&path, body).await?;
-        Ok(asked.request_id)
+        let triggered: TriggerResponse = self.http.post(&path, body).await?;
+        Ok(triggered.request_id)
     }
 
     /// Fetches the status of a savepoint. After five minutes or a job manager restart, the result is
@@ -127,7 +128,7 @@ impl Cluster {
     #[boxed]
     pub async fn dispose(&self, location: &str) -> Result<(), FlinkError> {
         let body = json!({"savepoint-path": location});
-        let _: Asked = self.http.post(&["savepoint-disposal"], body).await?;
+        let _: TriggerResponse = self.http.post(&["savepoint-disposal"], body).await?;
         Ok(())
     }
 }

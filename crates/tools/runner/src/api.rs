@@ -40,7 +40,7 @@ pub(crate) type Reply = Response<Full<Bytes>>;
 
 /// A request from a child.
 #[derive(Debug)]
-pub(crate) enum Asked {
+pub(crate) enum RuntimeRequest {
     /// The child is ready for an event.
     Next(oneshot::Sender<Reply>),
     /// The child has finished an event.
@@ -66,7 +66,7 @@ pub(crate) enum FunctionResult {
 /// A child's Runtime API listener.
 pub(crate) struct Api {
     address: SocketAddr,
-    asked: mpsc::Receiver<Asked>,
+    requests: mpsc::Receiver<RuntimeRequest>,
     close: Arc<Notify>,
     _accepting: AbortOnDropHandle<()>,
 }
@@ -75,13 +75,13 @@ impl Api {
     /// Listens on a loopback port.
     pub(crate) async fn open() -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let (sender, asked) = mpsc::channel(REQUESTS_WAITING_MAX);
+        let (sender, requests) = mpsc::channel(REQUESTS_WAITING_MAX);
         let close = Arc::new(Notify::new());
         let address = listener.local_addr()?;
         let accepting = tokio::spawn(accept(listener, sender, Arc::clone(&close)));
         Ok(Self {
             address,
-            asked,
+            requests,
             close,
             _accepting: AbortOnDropHandle::new(accepting),
         })
@@ -92,24 +92,24 @@ impl Api {
     }
 
     /// The next request of the child.
-    pub(crate) async fn asked(&mut self) -> Asked {
-        match self.asked.recv().await {
-            Some(asked) => asked,
+    pub(crate) async fn next_request(&mut self) -> RuntimeRequest {
+        match self.requests.recv().await {
+            Some(request) => request,
             // The listener lives as long as `self`.
             None => std::future::pending().await,
         }
     }
 
     /// Drains the requests of a child that has exited. Returns `None` when none are left.
-    pub(crate) async fn rest(&mut self) -> Option<Asked> {
+    pub(crate) async fn rest(&mut self) -> Option<RuntimeRequest> {
         self.close.notify_one();
-        let rest = timeout(LAST_WORDS_MAX, self.asked.recv()).await;
+        let rest = timeout(LAST_WORDS_MAX, self.requests.recv()).await;
         rest.ok().flatten()
     }
 }
 
 /// Accepts connections until closed. Each is served until it ends or this task is dropped.
-async fn accept(listener: TcpListener, asked: mpsc::Sender<Asked>, close: Arc<Notify>) {
+async fn accept(listener: TcpListener, requests: mpsc::Sender<RuntimeRequest>, close: Arc<Notify>) {
     let permits = Arc::new(Semaphore::new(CHILD_CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     loop {
@@ -124,22 +124,22 @@ async fn accept(listener: TcpListener, asked: mpsc::Sender<Asked>, close: Arc<No
         let Ok((stream, _)) = accepted else {
             continue;
         };
-        let asked = asked.clone();
+        let requests = requests.clone();
         connections.spawn(async move {
-            serve(stream, asked).await;
+            serve(stream, requests).await;
             drop(permit);
         });
     }
-    drop((listener, asked));
+    drop((listener, requests));
     while connections.join_next().await.is_some() {}
 }
 
-async fn serve(stream: TcpStream, asked: mpsc::Sender<Asked>) {
+async fn serve(stream: TcpStream, requests: mpsc::Sender<RuntimeRequest>) {
     // A failure only delays responses.
     let _ = stream.set_nodelay(true);
     let service = service_fn(|request| {
-        let asked = asked.clone();
-        async move { Ok::<_, Infallible>(handle_request(request, &asked).await) }
+        let requests = requests.clone();
+        async move { Ok::<_, Infallible>(handle_request(request, &requests).await) }
     });
     let mut http = http1::Builder::new();
     http.max_buf_size(HEAD_BYTES_MAX)
@@ -149,7 +149,10 @@ async fn serve(stream: TcpStream, asked: mpsc::Sender<Asked>) {
     let _ = http.serve_connection(TokioIo::new(stream), service).await;
 }
 
-async fn handle_request(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Reply {
+async fn handle_request(
+    request: Request<Incoming>,
+    requests: &mpsc::Sender<RuntimeRequest>,
+) -> Reply {
     // A web page in a local browser could otherwise steal an event.
     if request.headers().contains_key(ORIGIN) || request.headers().contains_key("sec-fetch-site") {
         return error_reply(
@@ -162,12 +165,12 @@ async fn handle_request(request: Request<Incoming>, asked: &mpsc::Sender<Asked>)
     let (head, body) = request.into_parts();
     let path = head.uri.path().strip_prefix(VERSION).unwrap_or_default();
     let what = match (&head.method, path) {
-        (&Method::GET, "invocation/next") => Asked::Next(reply),
+        (&Method::GET, "invocation/next") => RuntimeRequest::Next(reply),
         (&Method::POST, "init/error") => match read(body).await {
             Some((body, _)) => {
-                let said = Asked::InitError(body.unwrap_or_default());
+                let said = RuntimeRequest::InitError(body.unwrap_or_default());
                 // The child exits now and needs no reply from its slot.
-                let _ = asked.send(said).await;
+                let _ = requests.send(said).await;
                 return accepted();
             }
             None => return broken(),
@@ -187,7 +190,7 @@ async fn handle_request(request: Request<Incoming>, asked: &mpsc::Sender<Asked>)
                 }
                 (Some(body), _) => FunctionResult::Response(body),
             };
-            Asked::Done {
+            RuntimeRequest::Done {
                 id: id.to_owned(),
                 result,
                 reply,
@@ -196,7 +199,7 @@ async fn handle_request(request: Request<Incoming>, asked: &mpsc::Sender<Asked>)
         _ => return unknown(),
     };
     // The slot ends when the child does, and with it this connection.
-    if asked.send(what).await.is_err() {
+    if requests.send(what).await.is_err() {
         return broken();
     }
     receiver.await.unwrap_or_else(|_| broken())
@@ -336,7 +339,7 @@ mod tests {
 
     /// Accepts one result and returns it with its ID.
     async fn result(api: &mut Api) -> (String, FunctionResult) {
-        let Asked::Done { id, result, reply } = api.asked().await else {
+        let RuntimeRequest::Done { id, result, reply } = api.next_request().await else {
             panic!("no result");
         };
         reply.send(accepted()).unwrap();

@@ -13,7 +13,7 @@ use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::api::{self, Api, Asked, FunctionResult, Reply};
+use crate::api::{self, Api, FunctionResult, Reply, RuntimeRequest};
 use crate::function::{Function, log_stream_name};
 use crate::host::sandbox::Sandbox;
 use crate::limits::{CHILD_END_MAX, INTERPRETER_ALLOWANCE_MB, RESPONSE_BYTES_MAX, START_QUIET_MAX};
@@ -83,7 +83,7 @@ impl Ending {
 
 /// The next event in a child's life.
 enum Turn {
-    Asked(Asked),
+    RuntimeRequest(RuntimeRequest),
     Ended(Ending),
 }
 
@@ -174,11 +174,11 @@ impl Child {
                 }
             };
             match turn {
-                Turn::Asked(Asked::InitError(body)) => init_error = Some(body),
-                Turn::Asked(asked) => self.idle(asked),
+                Turn::RuntimeRequest(RuntimeRequest::InitError(body)) => init_error = Some(body),
+                Turn::RuntimeRequest(request) => self.idle(request),
                 Turn::Ended(ending) => {
-                    while let Some(asked) = self.api.rest().await {
-                        if let Asked::InitError(body) = asked {
+                    while let Some(request) = self.api.rest().await {
+                        if let RuntimeRequest::InitError(body) = request {
                             init_error = Some(body);
                         }
                     }
@@ -200,7 +200,7 @@ impl Child {
     pub(crate) async fn ended(&mut self) -> Ending {
         loop {
             match self.turn().await {
-                Turn::Asked(asked) => self.idle(asked),
+                Turn::RuntimeRequest(request) => self.idle(request),
                 Turn::Ended(ending) => return ending,
             }
         }
@@ -225,7 +225,7 @@ impl Child {
         let (result, ending) = loop {
             self.hand_over(&mut event);
             match timeout_at(deadline, self.turn()).await {
-                Ok(Turn::Asked(Asked::Done {
+                Ok(Turn::RuntimeRequest(RuntimeRequest::Done {
                     id: of,
                     result,
                     reply,
@@ -236,7 +236,7 @@ impl Child {
                     // An error means that the client has disconnected.
                     let _ = reply.send(api::invalid_id());
                 }
-                Ok(Turn::Asked(asked)) => self.idle(asked),
+                Ok(Turn::RuntimeRequest(request)) => self.idle(request),
                 Ok(Turn::Ended(ending)) => {
                     // The child ended after its last result, without receiving this event.
                     if let Some(event) = event {
@@ -286,7 +286,7 @@ impl Child {
     async fn turn(&mut self) -> Turn {
         tokio::select! {
             biased;
-            asked = self.api.asked() => Turn::Asked(asked),
+            request = self.api.next_request() => Turn::RuntimeRequest(request),
             status = self.process.ended() => {
                 // The child's descendants would hold its connections open.
                 self.process.kill();
@@ -306,11 +306,11 @@ impl Child {
     }
 
     /// Handles a request while no invocation is in flight.
-    fn idle(&mut self, asked: Asked) {
-        match asked {
-            Asked::Next(reply) => self.waiting.push_back(reply),
-            Asked::Done { reply, .. } => drop(reply.send(api::invalid_id())),
-            Asked::InitError(_) => {}
+    fn idle(&mut self, request: RuntimeRequest) {
+        match request {
+            RuntimeRequest::Next(reply) => self.waiting.push_back(reply),
+            RuntimeRequest::Done { reply, .. } => drop(reply.send(api::invalid_id())),
+            RuntimeRequest::InitError(_) => {}
         }
     }
 
@@ -333,12 +333,12 @@ impl Child {
     /// The result that a child sent just before it ended, if any.
     async fn last_result(&mut self, id: &str) -> Option<Result<Bytes, Bytes>> {
         self.waiting.clear();
-        while let Some(asked) = self.api.rest().await {
-            if let Asked::Done {
+        while let Some(request) = self.api.rest().await {
+            if let RuntimeRequest::Done {
                 id: of,
                 result,
                 reply,
-            } = asked
+            } = request
                 && of == id
             {
                 return Some(accept_result(result, reply));

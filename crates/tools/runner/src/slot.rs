@@ -210,15 +210,15 @@ impl Slot {
                 }
             }
             let done = done.take();
-            let asked = Instant::now();
-            let asking = async {
+            let requested_at = Instant::now();
+            let polling = async {
                 if !wait.is_zero() {
                     sleep(wait).await;
                 }
                 self.way.next(done.as_ref()).await
             };
             let found = tokio::select! {
-                found = asking => found,
+                found = polling => found,
                 ending = child.ended() => {
                     self.leave(done).await;
                     return Ok(Some(Ended { ending, unseen: None, has_returned_result }));
@@ -233,7 +233,7 @@ impl Slot {
                 Ok(found) => {
                     event = found;
                     // A node that is shutting down returns empty polls immediately.
-                    if event.is_some() || asked.elapsed() > EMPTY_WAIT_MIN {
+                    if event.is_some() || requested_at.elapsed() > EMPTY_WAIT_MIN {
                         backoff.reset();
                     } else {
                         wait = backoff.next_jittered(rand::random());

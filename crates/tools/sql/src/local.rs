@@ -25,7 +25,7 @@ use crate::log::Log;
 /// The Maven POM that downloads Flink into the expected directory.
 pub const POM: &str = include_str!("pom.xml");
 /// How often a starting Flink is polled.
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Substrings of the names of the required JARs.
 const WANTED: [&str; 2] = ["flink-sql-gateway", "connector-kinesis"];
 /// The JDK packages that Flink accesses by reflection to serialize objects.
@@ -315,7 +315,7 @@ impl Starting {
                     said: self.local.log.last(),
                 });
             }
-            sleep(ASK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.local.start_took = self.since.elapsed();
         Ok(self.local)

@@ -11,7 +11,7 @@ use crate::names::Named;
 use crate::tokens::{Kind, Token, tokens, unquote};
 
 /// How often a new stream is polled until it is ready.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The destination of an `INSERT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub(crate) async fn find(broker: &Client, name: &str, makes: bool) -> Result<Opt
         if known["StreamDescriptionSummary"]["StreamStatus"] == "ACTIVE" {
             return Ok(Some(Sink::Stream));
         }
-        sleep(ASK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

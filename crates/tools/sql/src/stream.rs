@@ -74,10 +74,10 @@ impl Stream {
             name: name.to_owned(),
             ..Self::default()
         };
-        let mut asked = json!({"StreamName": name});
+        let mut params = json!({"StreamName": name});
         for _ in 0..PAGES_MAX {
             let page = broker
-                .json(JsonService::Kinesis, "ListShards", &asked)
+                .json(JsonService::Kinesis, "ListShards", &params)
                 .await?;
             for shard in page["Shards"].as_array().into_iter().flatten() {
                 let key = |name: &str| -> u128 {
@@ -94,7 +94,7 @@ impl Stream {
             if page["NextToken"].is_null() {
                 break;
             }
-            asked = json!({"NextToken": page["NextToken"]});
+            params = json!({"NextToken": page["NextToken"]});
         }
         stream.sample(broker).await?;
         Ok(stream)
@@ -187,9 +187,9 @@ async fn read(
     let mut iterator = response["ShardIterator"].clone();
     let mut found = Vec::new();
     for _ in 0..SAMPLE_CALLS {
-        let asked = json!({"ShardIterator": iterator, "Limit": count - found.len()});
+        let params = json!({"ShardIterator": iterator, "Limit": count - found.len()});
         let page = broker
-            .json(JsonService::Kinesis, "GetRecords", &asked)
+            .json(JsonService::Kinesis, "GetRecords", &params)
             .await?;
         let records = page["Records"].as_array().into_iter().flatten();
         let left = count - found.len();

@@ -14,12 +14,12 @@ impl Invariant for Conditions {
 
     fn see(&mut self, event: &Event) -> Verdict {
         let Event::Lease(LeaseEvent::Completed {
-            asked, response, ..
+            request, response, ..
         }) = event
         else {
             return Ok(());
         };
-        let fits = match (asked, response) {
+        let fits = match (request, response) {
             (Call::Write(_, write), Response::DoneOn(before)) => {
                 write.may_be_done_on(before.as_ref())
             }
@@ -27,13 +27,13 @@ impl Invariant for Conditions {
                 !write.may_be_done_on(lease.as_ref())
             }
             (Call::Write(number, write), Response::DoneTo(after)) => {
-                let is_what_was_asked_for = match *write {
+                let matches_request = match *write {
                     Write::Checkpoint { owner, position } => {
                         (after.owner, after.checkpoint) == (owner, position)
                     }
                     _ => write.tenure() == Some((after.owner, after.counter)),
                 };
-                after.number == *number && is_what_was_asked_for
+                after.number == *number && matches_request
             }
             (Call::Read(number), Response::Found(found)) => {
                 found.len() <= 1 && found.iter().all(|lease| lease.number == *number)
@@ -45,6 +45,6 @@ impl Invariant for Conditions {
             _ => false,
         };
         fits.then_some(())
-            .ok_or_else(|| format!("{asked:?} was answered {response:?}"))
+            .ok_or_else(|| format!("{request:?} was answered {response:?}"))
     }
 }

@@ -34,7 +34,7 @@ impl Invariant for Index {
     fn see(&mut self, event: &Event) -> Verdict {
         self.known.learn(event);
         match event {
-            Event::Lease(LeaseEvent::Begun { call, asked }) => match asked {
+            Event::Lease(LeaseEvent::Begun { call, request }) => match request {
                 Call::OfOwner(owner) => {
                     let all = self.known.0.values();
                     let of_owner = all.filter(|lease| lease.owner == *owner).copied();
@@ -50,7 +50,7 @@ impl Invariant for Index {
             }
             Event::Lease(LeaseEvent::Completed {
                 call,
-                asked: Call::OfOwner(_),
+                request: Call::OfOwner(_),
                 response: Response::Found(found),
             }) => {
                 for lease in self.must_find.remove(call).unwrap_or_default() {

@@ -52,8 +52,8 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
 fn shown(event: &Event) -> Vec<(u64, Option<Lease>)> {
     match event {
         Event::Lease(LeaseEvent::Completed {
-            asked, response, ..
-        }) => asked.shown(response),
+            request, response, ..
+        }) => request.shown(response),
         _ => Vec::new(),
     }
 }

@@ -16,16 +16,16 @@ pub(super) struct Phantoms {
 }
 
 impl Phantoms {
-    fn was_asked_for(&self, lease: Lease) -> Verdict {
+    fn check_requested(&self, lease: Lease) -> Verdict {
         let Lease {
             number,
             owner,
             counter,
             checkpoint,
         } = lease;
-        let asked = self.tenures.contains(&(number, owner, counter))
+        let is_requested = self.tenures.contains(&(number, owner, counter))
             && (checkpoint == 0 || self.checkpoints.contains(&(number, checkpoint)));
-        asked
+        is_requested
             .then_some(())
             .ok_or_else(|| format!("{lease:?} is shown and nobody asked for it"))
     }
@@ -38,7 +38,7 @@ impl Invariant for Phantoms {
 
     fn see(&mut self, event: &Event) -> Verdict {
         if let Event::Lease(LeaseEvent::Begun {
-            asked: Call::Write(number, write),
+            request: Call::Write(number, write),
             ..
         }) = event
         {
@@ -50,6 +50,6 @@ impl Invariant for Phantoms {
             }
         }
         let mut shown = shown(event).into_iter().filter_map(|(_, lease)| lease);
-        shown.try_for_each(|lease| self.was_asked_for(lease))
+        shown.try_for_each(|lease| self.check_requested(lease))
     }
 }

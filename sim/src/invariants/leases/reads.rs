@@ -30,13 +30,13 @@ impl Invariant for Reads {
             }
             Event::Lease(LeaseEvent::Completed {
                 call,
-                asked,
+                request,
                 response,
             }) => {
                 let then = self.begun.remove(call).unwrap_or_default();
                 for (number, lease) in shown(event) {
                     then.allows(number, lease.as_ref())
-                        .map_err(|what| format!("{asked:?} was answered {response:?}: {what}"))?;
+                        .map_err(|what| format!("{request:?} was answered {response:?}: {what}"))?;
                 }
             }
             _ => {}

@@ -24,7 +24,7 @@ impl Invariant for Writers {
     fn see(&mut self, event: &Event) -> Verdict {
         if let Event::Lease(LeaseEvent::Completed {
             call,
-            asked: Call::Write(number, write),
+            request: Call::Write(number, write),
             response: Response::DoneOn(_) | Response::DoneTo(_),
         }) = event
             && let Some((_, counter)) = write.tenure()

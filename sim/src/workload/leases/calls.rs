@@ -32,14 +32,14 @@ impl From<RouteError> for Failed {
 pub(super) async fn call(
     shared: &Shared,
     machine: MachineId,
-    asked: Call,
+    request: Call,
     form: Form,
 ) -> Option<Response> {
     let call = shared.take_number();
-    shared.note(Event::Lease(LeaseEvent::Begun { call, asked }));
+    shared.note(Event::Lease(LeaseEvent::Begun { call, request }));
     let pending = shared.access.call(machine, move |broker| async move {
         let table = find(&broker).await?;
-        match asked {
+        match request {
             Call::Write(number, write) => put(&broker, table, number, write, form).await,
             Call::Read(number) => get(&broker, table, number).await,
             Call::Scan => query(&broker, table, item::everything()).await,
@@ -59,7 +59,7 @@ pub(super) async fn call(
         Some(Ok(response)) => {
             shared.note(Event::Lease(LeaseEvent::Completed {
                 call,
-                asked,
+                request,
                 response: response.clone(),
             }));
             Some(response)

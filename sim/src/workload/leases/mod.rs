@@ -90,12 +90,12 @@ pub(super) async fn run(shared: Arc<Shared>) {
 async fn until_done<F>(
     shared: &Shared,
     not_yet: &str,
-    ask: impl Fn(Broker) -> F + Clone + Send + 'static,
+    operation: impl Fn(Broker) -> F + Clone + Send + 'static,
 ) where
     F: Future<Output = bool> + Send + 'static,
 {
     let mut machine = 0;
-    while shared.access.call(machine, ask.clone()).await != Some(true) {
+    while shared.access.call(machine, operation.clone()).await != Some(true) {
         event!(shared.trace, "{not_yet} yet at machine {machine}");
         machine = (machine + 1) % shared.access.machines();
         tokio::time::sleep(AGAIN).await;

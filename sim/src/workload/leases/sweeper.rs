@@ -76,24 +76,27 @@ async fn sweep(shared: &Shared, machine: MachineId) -> bool {
         }
     }
     for lease in found {
-        let asked = Call::OfOwner(lease.owner);
-        if insist(shared, machine, asked).await.is_none() {
+        let request = Call::OfOwner(lease.owner);
+        if insist(shared, machine, request).await.is_none() {
             return false;
         }
     }
     true
 }
 
-async fn insist(shared: &Shared, machine: MachineId, asked: Call) -> Option<Response> {
+async fn insist(shared: &Shared, machine: MachineId, request: Call) -> Option<Response> {
     for _ in 0..FAILURES_MAX {
         if !shared.access.is_open(machine) {
             return None;
         }
-        if let Some(response) = call(shared, machine, asked, FORM).await {
+        if let Some(response) = call(shared, machine, request, FORM).await {
             return Some(response);
         }
         tokio::time::sleep(AGAIN).await;
     }
-    event!(shared.trace, "machine {machine} does not answer {asked:?}");
+    event!(
+        shared.trace,
+        "machine {machine} does not answer {request:?}"
+    );
     None
 }

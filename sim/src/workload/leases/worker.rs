@@ -52,7 +52,7 @@ impl Worker {
         let machine = self.random.index(self.shared.access.machines());
         let number = self.random.within(0..=LEASES - 1);
         let draw = self.random.within(0..=999);
-        let asked = self.choose(number, draw);
+        let request = self.choose(number, draw);
         let form = Form {
             adds: self.random.per_mille(500),
             wants_before: self.random.per_mille(500),
@@ -61,7 +61,7 @@ impl Worker {
         if !self.shared.access.is_open(machine) {
             return;
         }
-        self.ask(machine, asked, form).await;
+        self.submit(machine, request, form).await;
     }
 
     fn choose(&mut self, number: u64, draw: u64) -> Call {
@@ -117,15 +117,15 @@ impl Worker {
         Call::Write(number, Write::Checkpoint { owner, position })
     }
 
-    async fn ask(&mut self, machine: MachineId, asked: Call, form: Form) {
-        let Some(response) = call(&self.shared, machine, asked, form).await else {
-            if let Call::Write(number, _) = asked {
+    async fn submit(&mut self, machine: MachineId, request: Call, form: Form) {
+        let Some(response) = call(&self.shared, machine, request, form).await else {
+            if let Call::Write(number, _) = request {
                 self.seen.remove(&number);
                 self.held.remove(&number);
             }
             return;
         };
-        if let Call::Write(number, write) = asked {
+        if let Call::Write(number, write) = request {
             match (&response, write) {
                 (Response::ConditionFailed(_), _) => {
                     self.held.remove(&number);
@@ -136,7 +136,7 @@ impl Worker {
                 _ => {}
             }
         }
-        for (number, lease) in asked.shown(&response) {
+        for (number, lease) in request.shown(&response) {
             // A worker whose lease was stolen finds out only at its next write.
             let mine = self.held.get(&number);
             if mine.is_none() || lease.is_some_and(|lease| Some(&lease.owner) == mine) {

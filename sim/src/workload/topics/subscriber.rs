@@ -71,10 +71,10 @@ impl Subscriber {
         loop {
             self.note(TopicEvent::SubscribeBegun { queue });
             let machine = self.random.index(self.shared.access.machines());
-            let asked = self.shared.access.call(machine, move |broker| async move {
+            let pending = self.shared.access.call(machine, move |broker| async move {
                 subscribe(&broker, plan, queue, filter).await
             });
-            if let Some(Some((subscription, filter))) = asked.await {
+            if let Some(Some((subscription, filter))) = pending.await {
                 self.note(TopicEvent::Subscribed {
                     queue,
                     subscription,
@@ -95,10 +95,10 @@ impl Subscriber {
         });
         loop {
             let machine = self.random.index(self.shared.access.machines());
-            let asked = self.shared.access.call(machine, move |broker| async move {
+            let pending = self.shared.access.call(machine, move |broker| async move {
                 set_filter(&broker, subscription, filter).await
             });
-            if asked.await == Some(true) {
+            if pending.await == Some(true) {
                 self.note(TopicEvent::FilterSet { subscription });
                 return;
             }
@@ -114,10 +114,10 @@ impl Subscriber {
         self.note(TopicEvent::UnsubscribeBegun { subscription });
         loop {
             let machine = self.random.index(self.shared.access.machines());
-            let asked = self.shared.access.call(machine, move |broker| async move {
+            let pending = self.shared.access.call(machine, move |broker| async move {
                 unsubscribe(&broker, plan, subscription).await
             });
-            if asked.await == Some(true) {
+            if pending.await == Some(true) {
                 self.note(TopicEvent::Unsubscribed { subscription });
                 return;
             }

@@ -180,8 +180,10 @@ impl Broker {
         let mut has_response = false;
         let several = partition_set.partitions.len() > 1;
         for partition in self.partitions_for_receive(partition_set) {
-            let is_asked = late.iter().any(|(asked, _)| *asked == partition);
-            if is_asked || (skip_empty && !self.may_hold(partition_set.id, partition)) {
+            let is_in_flight = late
+                .iter()
+                .any(|(late_partition, _)| *late_partition == partition);
+            if is_in_flight || (skip_empty && !self.may_hold(partition_set.id, partition)) {
                 has_response = true;
                 continue;
             }

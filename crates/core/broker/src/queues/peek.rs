@@ -134,18 +134,18 @@ impl Broker {
                 by_partition.entry(*partition).or_default().push(queue.id.0);
             }
         }
-        let asked = by_partition
+        let requests = by_partition
             .into_iter()
             .map(|(partition, queues)| async move {
                 let request = proto::LookRequest { queues };
                 let reply: Result<proto::LookReply, _> = self
                     .router
-                    .ask_leader_for(partition, method::LOOK, &request)
+                    .query_leader(partition, method::LOOK, &request)
                     .await;
                 (partition, request.queues, reply.ok())
             });
         let mut found: BTreeMap<QueueId, Vec<QueuePartition>> = BTreeMap::new();
-        for (partition, queues, reply) in futures::future::join_all(asked).await {
+        for (partition, queues, reply) in futures::future::join_all(requests).await {
             let leader = self
                 .router
                 .route(partition)
@@ -194,7 +194,7 @@ impl Broker {
         max: usize,
     ) -> Result<Peek, RouteError> {
         let max = max.min(PEEKED_MAX);
-        let asked = queue.partitions.iter().map(|partition| async move {
+        let requests = queue.partitions.iter().map(|partition| async move {
             let from = after.get(partition).copied().unwrap_or(1);
             let page = self
                 .read_page(queue, selection, *partition, from, max)
@@ -204,7 +204,7 @@ impl Broker {
         let mut pages = Vec::new();
         let mut silent = BTreeMap::new();
         let mut failure = None;
-        for (partition, from, page) in futures::future::join_all(asked).await {
+        for (partition, from, page) in futures::future::join_all(requests).await {
             match page {
                 Ok(page) => pages.push(page),
                 Err(error) => {
@@ -287,7 +287,7 @@ impl Broker {
         };
         let reply = self
             .router
-            .ask_leader_for(partition, method::PEEK, &request)
+            .query_leader(partition, method::PEEK, &request)
             .await?;
         Page::from_reply(partition, from, reply)
     }

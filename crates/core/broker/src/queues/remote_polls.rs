@@ -21,7 +21,7 @@ const WATCHED_MAX: usize = 8_192;
 /// The leader responds after this time even without a message. This also bounds the cost of abandoned polls.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Timeout of a request. It must exceed [`LEADER_WAIT_MAX`].
-const ASK_TIMEOUT: Duration = Duration::from_secs(7);
+const PEER_TIMEOUT: Duration = Duration::from_secs(7);
 /// Minimum interval between requests, which gives the woken polls time to claim.
 const PAUSE: Duration = Duration::from_millis(5);
 /// Delay before a failed request to the same leader is retried.
@@ -56,8 +56,8 @@ impl Broker {
 /// Wakes the polls that are parked on one queue partition. Runs until none is left.
 async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
     while is_needed(&broker, &route, queue) {
-        let asked = Instant::now();
-        match ask(&broker.router, &route, queue).await {
+        let sent_at = Instant::now();
+        match poll_leader(&broker.router, &route, queue).await {
             Some(0) => {}
             Some(messages) => broker.router.waiters().wake(queue, messages),
             None => {
@@ -67,7 +67,7 @@ async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
                 let _ = tokio::time::timeout(RETRY_PAUSE, changed).await;
             }
         }
-        tokio::time::sleep_until(asked + PAUSE).await;
+        tokio::time::sleep_until(sent_at + PAUSE).await;
     }
 }
 
@@ -83,7 +83,7 @@ fn is_needed(broker: &Broker, route: &Route, queue: QueueId) -> bool {
     is_needed
 }
 
-async fn ask(router: &Router, route: &Route, queue: QueueId) -> Option<u32> {
+async fn poll_leader(router: &Router, route: &Route, queue: QueueId) -> Option<u32> {
     let peer = router.members().peer(route.leader()?)?;
     let body = proto::AwaitRequest { queue: queue.0 }
         .encode_to_vec()
@@ -93,7 +93,7 @@ async fn ask(router: &Router, route: &Route, queue: QueueId) -> Option<u32> {
         method::AWAIT,
         route.partition().0,
         body,
-        ASK_TIMEOUT,
+        PEER_TIMEOUT,
     );
     let reply = tokio::select! {
         reply = call => reply.ok()?,

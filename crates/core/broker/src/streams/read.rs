@@ -145,7 +145,7 @@ impl Broker {
         };
         let reply = self
             .router
-            .ask_leader(partition, method::READ_SHARD, &request)
+            .query_leader_bytes(partition, method::READ_SHARD, &request)
             .await?;
         let reply = peer::ReadShardReply::decode(reply).map_err(|_| RouteError::Unavailable)?;
         let records = reply.records.into_iter().map(decode);
@@ -201,7 +201,7 @@ impl Broker {
             since: at.map(Timestamp::as_millis),
             newest: false,
         };
-        self.ask_ends(shard, &request).await
+        self.query_ends(shard, &request).await
     }
 
     /// The shard's ends, and when its last record arrived.
@@ -211,7 +211,7 @@ impl Broker {
             since: None,
             newest: true,
         };
-        self.ask_ends(shard, &request).await
+        self.query_ends(shard, &request).await
     }
 
     /// The ends and last arrival time of every shard that is not pending, ordered by number. They are `None` if the
@@ -221,14 +221,14 @@ impl Broker {
         let shards: Vec<ShardRow> = stream.shards().cloned().collect();
         let mut looked = Vec::with_capacity(shards.len());
         for some in shards.chunks(LOOKED_AT_ONCE_MAX) {
-            let asked = some.iter().map(|shard| self.look_at_shard(shard));
-            let ends = futures::future::join_all(asked).await;
+            let requests = some.iter().map(|shard| self.look_at_shard(shard));
+            let ends = futures::future::join_all(requests).await;
             looked.extend(some.iter().cloned().zip(ends.into_iter().map(Result::ok)));
         }
         looked
     }
 
-    async fn ask_ends(
+    async fn query_ends(
         &self,
         shard: &ShardRow,
         request: &peer::ShardEndsRequest,
@@ -236,7 +236,7 @@ impl Broker {
         let partition = PartitionId(shard.partition);
         let reply = self
             .router
-            .ask_leader(partition, method::SHARD_ENDS, request)
+            .query_leader_bytes(partition, method::SHARD_ENDS, request)
             .await?;
         let reply = peer::ShardEndsReply::decode(reply).map_err(|_| RouteError::Unavailable)?;
         Ok(ShardEnds {

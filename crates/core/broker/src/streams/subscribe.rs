@@ -14,7 +14,7 @@ use crate::broker::Broker;
 use crate::state::streams::subscriptions::{SubscribeError, SubscriptionKey, Subscriptions};
 
 /// Timeout of a query for a member's subscription.
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {
     /// Starts a subscription, replacing the consumer's previous one on any node. The receiver's `changed` fails when a
@@ -34,11 +34,11 @@ impl Broker {
         };
         let body: Bytes = request.encode_to_vec().into();
         let others = router.members().all().into_keys();
-        let asked = others.filter(|node| *node != router.node()).map(|node| {
+        let requests = others.filter(|node| *node != router.node()).map(|node| {
             let body = body.clone();
             async move { is_rejected_by(router, node, body).await }
         });
-        if futures::future::join_all(asked).await.contains(&true) {
+        if futures::future::join_all(requests).await.contains(&true) {
             subscriptions.withdraw(&key, begun.number);
             return Err(SubscribeError::TooSoon);
         }
@@ -55,7 +55,7 @@ async fn is_rejected_by(router: &Router, node: NodeId, body: Bytes) -> bool {
         return false;
     };
     let reply = peer
-        .call(Class::Request, method::SUBSCRIBE, 0, body, ASK_TIMEOUT)
+        .call(Class::Request, method::SUBSCRIBE, 0, body, PEER_TIMEOUT)
         .await;
     match reply.map(peer::SubscribeReply::decode) {
         Ok(Ok(reply)) => reply.too_soon,

@@ -219,7 +219,7 @@ impl Broker {
         for _ in 0..ATTEMPTS_MAX {
             let page: BlobPage = self
                 .router
-                .ask_leader_for(store.partition(), method::LIST_BLOBS, &request)
+                .query_leader(store.partition(), method::LIST_BLOBS, &request)
                 .await?;
             let Some(missing) = page.misread else {
                 return Ok(page);
@@ -278,7 +278,7 @@ impl Broker {
         let request = ReadChunk { table, position };
         let data = self
             .router
-            .ask_leader(store.partition(), method::READ_CHUNK, &request)
+            .query_leader_bytes(store.partition(), method::READ_CHUNK, &request)
             .await?;
         Ok((!data.is_empty()).then_some(data))
     }
@@ -291,7 +291,7 @@ impl Broker {
         tables: Vec<u64>,
     ) -> Result<u64, RouteError> {
         self.router
-            .ask_leader_for(partition, method::MEASURE_BLOBS, &MeasureBlobs { tables })
+            .query_leader(partition, method::MEASURE_BLOBS, &MeasureBlobs { tables })
             .await
     }
 }

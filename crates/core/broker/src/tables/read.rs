@@ -30,7 +30,7 @@ impl Broker {
         for _ in 0..ATTEMPTS_MAX {
             let reply: ReadItemsReply = self
                 .router
-                .ask_leader_for(partition, method::READ_ITEMS, read)
+                .query_leader(partition, method::READ_ITEMS, read)
                 .await?;
             match &reply.misread {
                 None => return Ok(reply),
@@ -52,7 +52,7 @@ impl Broker {
         for _ in 0..ATTEMPTS_MAX {
             let page: TablePage = self
                 .router
-                .ask_leader_for(table.partition(), method::QUERY_TABLE, query)
+                .query_leader(table.partition(), method::QUERY_TABLE, query)
                 .await?;
             match &page.misread {
                 None => return Ok(page),
@@ -73,7 +73,7 @@ pub(super) async fn size(broker: &Broker, table: &Table) -> Result<TableSizeRepl
     let partition = table.partition();
     broker
         .router
-        .ask_leader_for(partition, method::TABLE_SIZE, &request)
+        .query_leader(partition, method::TABLE_SIZE, &request)
         .await
 }
 

@@ -79,7 +79,7 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
                 INTERVAL,
                 broker
                     .router
-                    .ask_leader(partition, method::TIER_LIMIT, &limit),
+                    .query_leader_bytes(partition, method::TIER_LIMIT, &limit),
             )
         }))
         .await;

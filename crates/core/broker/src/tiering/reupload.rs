@@ -22,7 +22,7 @@ use crate::broker::Broker;
 /// Requests the repair of an object from its partition's leader.
 pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &TierError) -> Verdict {
     let partition = PartitionId(object.partition);
-    let response = (broker.router).ask_leader_for(partition, method::REPAIR_OBJECT, object);
+    let response = (broker.router).query_leader(partition, method::REPAIR_OBJECT, object);
     match response.await {
         Ok(true) => {
             tracing::warn!(%damage, "the scrubber uploaded a damaged tiered object again");

@@ -105,7 +105,7 @@ impl Objects<'_> {
     async fn find(&self, partition: u32, log: u64, first: u64) -> Result<FindResponse, String> {
         let (partition, request) = (PartitionId(partition), FindRequest { log, first });
         let router = &self.broker.router;
-        let response = router.ask_leader_for(partition, method::FIND_OBJECT, &request);
+        let response = router.query_leader(partition, method::FIND_OBJECT, &request);
         response.await.map_err(|error| {
             format!("failed to list the tiered objects of {partition}: {error}; check that its leader is up and upgraded")
         })

@@ -15,9 +15,9 @@ use super::capture::{Chunk, Opened};
 use crate::operations::OperationError;
 
 /// Timeout of one request. A leader may first have to flush a lot of data to disk.
-const ASK_TIMEOUT: Duration = Duration::from_secs(50);
+const RPC_TIMEOUT: Duration = Duration::from_secs(50);
 
-async fn ask(
+async fn call(
     router: &Router,
     node: NodeId,
     partition: PartitionId,
@@ -34,7 +34,7 @@ async fn ask(
         .ok_or_else(|| fetch_error("the node is not a cluster member".into()))?;
     let body = BackupRequest { kind: Some(kind) }.encode_to_vec().into();
     let reply = peer
-        .call(Class::Bulk, method::BACKUP, partition.0, body, ASK_TIMEOUT)
+        .call(Class::Bulk, method::BACKUP, partition.0, body, RPC_TIMEOUT)
         .await
         .map_err(|e| fetch_error(e.to_string()))?;
     let reply = BackupReply::decode(reply).map_err(|e| fetch_error(e.to_string()))?;
@@ -56,7 +56,7 @@ pub(super) fn leader(route: &Route) -> Result<NodeId, OperationError> {
 
 pub(super) async fn seen(router: &Router, route: &Route) -> Result<Seen, OperationError> {
     let kind = Kind::Seen(proto::BackupSeen {});
-    let reply = ask(router, leader(route)?, route.partition(), kind).await?;
+    let reply = call(router, leader(route)?, route.partition(), kind).await?;
     Ok(seen_of(&reply))
 }
 
@@ -73,7 +73,7 @@ pub(super) async fn open(
     partition: PartitionId,
     request: proto::BackupOpen,
 ) -> Result<Opened, OperationError> {
-    let reply = ask(router, node, partition, Kind::Open(request)).await?;
+    let reply = call(router, node, partition, Kind::Open(request)).await?;
     Ok(Opened {
         session: reply.session,
         applied_index: reply.applied_index,
@@ -95,13 +95,13 @@ pub(super) async fn read(
         rows_from: rows_from as u64,
         blocks_from: blocks_from as u64,
     });
-    Ok(Chunk(ask(router, node, partition, kind).await?.chunk))
+    Ok(Chunk(call(router, node, partition, kind).await?.chunk))
 }
 
 pub(super) async fn close(router: &Router, node: NodeId, partition: PartitionId, session: u32) {
     let kind = Kind::Close(proto::BackupClose { session });
     // If the request fails, the session expires by itself.
-    let _ = ask(router, node, partition, kind).await;
+    let _ = call(router, node, partition, kind).await;
 }
 
 fn seen_of(reply: &BackupReply) -> Seen {

@@ -10,7 +10,7 @@ use levada_types::{PartitionId, QueueId, Timestamp};
 use proptest::prelude::*;
 
 use crate::listing;
-use crate::model::{Ask, Changed, Fifo, Got, Message, Settings, Standard};
+use crate::model::{Changed, Fifo, Got, Message, ReceiveRequest, Settings, Standard};
 use crate::steps::{Op, ops, settings};
 use crate::support::Node;
 
@@ -152,7 +152,7 @@ impl World {
                 let attempt = if self.fifo { attempt } else { 0 };
                 self.receive(
                     usize::from(dead),
-                    Ask {
+                    ReceiveRequest {
                         max: max as usize,
                         visibility_ms,
                         attempt,
@@ -277,17 +277,17 @@ impl World {
     }
 
     /// Returns how many messages or dead letters there were.
-    fn receive(&mut self, index: usize, ask: Ask) -> usize {
-        let attempt = if ask.attempt == 0 {
+    fn receive(&mut self, index: usize, request: ReceiveRequest) -> usize {
+        let attempt = if request.attempt == 0 {
             vec![]
         } else {
-            vec![ask.attempt; 16]
+            vec![request.attempt; 16]
         };
         let receive = proto::Receive {
             queue: self.sides[index].queue,
             config_version: 1,
-            messages_max: ask.max as u32,
-            visibility_timeout_ms: ask.visibility_ms,
+            messages_max: request.max as u32,
+            visibility_timeout_ms: request.visibility_ms,
             attempt: attempt.into(),
         };
         let outcome = self.apply(index, command::Kind::Receive(receive));
@@ -297,7 +297,7 @@ impl World {
         let side = &mut self.sides[index];
         side.node
             .confirm(Timestamp::from_millis(self.at), &received);
-        let got: Got = model!(&mut side.model, receive(self.at, ask));
+        let got: Got = model!(&mut side.model, receive(self.at, request));
         let claims = |claimed: &proto::Claimed| {
             (
                 claimed.position,
@@ -539,12 +539,12 @@ impl World {
                 self.at = at;
                 self.apply(index, command::Kind::Tick(proto::Tick {}));
             }
-            let ask = Ask {
+            let request = ReceiveRequest {
                 max: 10,
                 visibility_ms: Some(43_200_000),
                 attempt: 0,
             };
-            while self.receive(index, ask) > 0 {}
+            while self.receive(index, request) > 0 {}
             self.compare();
         }
     }

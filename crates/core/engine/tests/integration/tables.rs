@@ -373,14 +373,14 @@ fn repeated_transaction_token_is_not_applied_again() {
             ..Default::default()
         })
     };
-    let mut ask = |at, fingerprint| match node.one(t(at), count(fingerprint)) {
+    let mut request = |at, fingerprint| match node.one(t(at), count(fingerprint)) {
         outcome::Kind::WriteItems(done) => done.token(),
         other => panic!("{other:?}"),
     };
-    assert_eq!(ask(1, "a"), proto::TokenResult::New);
-    assert_eq!(ask(2, "a"), proto::TokenResult::DoneBefore);
-    assert_eq!(ask(3, "b"), proto::TokenResult::OtherRequest);
-    assert_eq!(ask(600_001, "b"), proto::TokenResult::New);
+    assert_eq!(request(1, "a"), proto::TokenResult::New);
+    assert_eq!(request(2, "a"), proto::TokenResult::DoneBefore);
+    assert_eq!(request(3, "b"), proto::TokenResult::OtherRequest);
+    assert_eq!(request(600_001, "b"), proto::TokenResult::New);
     let counted = pages(&node, query(10));
     assert_eq!(counted[0]["count"], n(2));
 }

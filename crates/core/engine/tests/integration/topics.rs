@@ -47,7 +47,7 @@ enum Op {
     },
     /// Requests a replay, which publishers know of from then on: of the whole archive, or only of messages that an
     /// earlier replay still had to send.
-    Ask {
+    RequestReplay {
         everything: bool,
     },
     /// Executes steps of the latest replay, or of a new one if that is done.
@@ -67,7 +67,7 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
         4 => (1..3_u32, 1..6_usize, any::<bool>())
             .prop_map(|(to, max, settle)| Op::Ship { to, max, settle }),
         1 => prop::option::of(1..5_u64).prop_map(|minutes| Op::Archive { minutes }),
-        1 => any::<bool>().prop_map(|everything| Op::Ask { everything }),
+        1 => any::<bool>().prop_map(|everything| Op::RequestReplay { everything }),
         2 => (1..4_u8).prop_map(|steps| Op::Replay { steps }),
         1 => Just(Op::RepeatProposal),
     ];
@@ -95,7 +95,7 @@ struct World {
     bodies: u64,
     /// The number and start position of the latest requested replay, and the number of the latest replay that the topic
     /// partition knows.
-    asked: u64,
+    requested: u64,
     begin_at: u64,
     begun: u64,
     /// The next position of the running replay; 0: its start is not set yet.
@@ -143,7 +143,7 @@ impl World {
             expected: BTreeMap::new(),
             positions: 0,
             bodies: 0,
-            asked: 0,
+            requested: 0,
             begin_at: 0,
             begun: 0,
             replaying: None,
@@ -213,8 +213,8 @@ impl World {
             } => self.publish(group, deduplication, forms, large),
             Op::Ship { to, max, settle } => self.ship(to, max, settle),
             Op::Archive { minutes } => self.configure(minutes.unwrap_or(0) * MINUTE_MS),
-            Op::Ask { everything } => {
-                self.asked += 1;
+            Op::RequestReplay { everything } => {
+                self.requested += 1;
                 self.begin_at = if everything { 0 } else { u64::MAX };
             }
             Op::Replay { steps } => self.replay(steps),
@@ -238,7 +238,7 @@ impl World {
                 suffix: format!(" for {}", to.0).into(),
                 subscription: to.0 + 100,
                 numbered: to.0 == NUMBERED,
-                replay: if to.0 == NUMBERED { self.asked } else { 0 },
+                replay: if to.0 == NUMBERED { self.requested } else { 0 },
             })
         });
         let message = proto::PublishedMessage {
@@ -280,7 +280,7 @@ impl World {
         self.used
             .insert(deduplication, (self.at_ms, published.position));
         let [.., replayed_form] = forms;
-        let begins = self.archive_ms > 0 && self.begun < self.asked;
+        let begins = self.archive_ms > 0 && self.begun < self.requested;
         if begins && replayed_form.is_some() {
             self.begin(published.position);
         }
@@ -372,24 +372,24 @@ impl World {
             Some(next) => self.left_from.max(next),
             None => next_position,
         };
-        self.begun = self.asked;
+        self.begun = self.requested;
         self.replaying = Some(0);
     }
 
     /// Executes steps of a replay to the FIFO queue, with two messages in each.
     fn replay(&mut self, steps: u8) {
-        if self.replaying.is_none() && self.begun == self.asked {
-            self.asked += 1;
+        if self.replaying.is_none() && self.begun == self.requested {
+            self.requested += 1;
         }
         for _ in 0..steps {
-            if self.archive_ms > 0 && self.begun < self.asked {
+            if self.archive_ms > 0 && self.begun < self.requested {
                 let view = self.nodes[0].partition.archive(QueueId(TOPIC));
                 self.begin(view.expect("configured").next);
             }
             let mut step = proto::Replay {
                 topic: TOPIC,
                 subscription: SUBSCRIPTION,
-                replay: self.asked,
+                replay: self.requested,
                 ..Default::default()
             };
             let mut looked_at = Vec::new();
@@ -412,7 +412,10 @@ impl World {
                 self.expect(NUMBERED, &body, &group, record.position);
             }
             if self.archive_ms > 0 {
-                assert_eq!((done.replay, done.live_from), (self.asked, self.left_from));
+                assert_eq!(
+                    (done.replay, done.live_from),
+                    (self.requested, self.left_from)
+                );
             }
             match done.status() {
                 proto::ReplayStatus::UnderWay => self.replaying = Some(done.next),

@@ -71,7 +71,7 @@ pub(super) struct ToWrite {
 pub(super) struct SyncRequest {
     pub(super) partition: Option<PartitionId>,
     /// The sequence number of the first put after the request.
-    asked_at: u64,
+    requested_at: u64,
     pub(super) done: SyncSender<io::Result<()>>,
 }
 
@@ -418,7 +418,7 @@ impl Index {
         }
     }
 
-    pub(super) fn ask_sync(
+    pub(super) fn request_sync(
         &mut self,
         partition: Option<PartitionId>,
         done: SyncSender<io::Result<()>>,
@@ -429,7 +429,7 @@ impl Index {
         } else {
             self.syncs.push(SyncRequest {
                 partition,
-                asked_at: self.next_put,
+                requested_at: self.next_put,
                 done,
             });
         }
@@ -446,7 +446,7 @@ impl Index {
     /// The first put number that a sync request does not wait for. Waiting for all puts would never finish under
     /// continuous load. The limit does cover later puts that may have replaced a block that the request waits for.
     pub(super) fn owed_before(&self, request: &SyncRequest) -> u64 {
-        request.asked_at.max(self.replaced_before)
+        request.requested_at.max(self.replaced_before)
     }
 
     /// Returns the unwritten blocks among `puts`, oldest first, optionally of one partition only. Stops at `max_bytes`,

@@ -435,7 +435,7 @@ impl BlockStore {
 
     fn sync(&self, partition: Option<PartitionId>) -> io::Result<()> {
         let (done, result) = sync_channel(1);
-        self.shared.index().ask_sync(partition, done);
+        self.shared.index().request_sync(partition, done);
         self.shared.work.notify_one();
         while self.work() {}
         result

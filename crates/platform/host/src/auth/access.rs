@@ -94,21 +94,22 @@ impl Access {
         &self,
         caller: &Caller,
         policy: Option<&str>,
-        asked: AccessRequest<'_>,
+        access_request: AccessRequest<'_>,
     ) -> Result<(), Denial> {
-        if self.is_free(caller, asked.owner, policy) {
+        if self.is_free(caller, access_request.owner, policy) {
             return Ok(());
         }
         caller.note_judged();
-        let is_allowed =
-            |principal: &Arc<Principal>| principal.is_allowed(asked.action, asked.resource);
-        let is_own = asked.owner == caller.account && policy.is_none();
+        let is_allowed = |principal: &Arc<Principal>| {
+            principal.is_allowed(access_request.action, access_request.resource)
+        };
+        let is_own = access_request.owner == caller.account && policy.is_none();
         if is_own && caller.principal().is_some_and(is_allowed) {
             return Ok(());
         }
         let policy = policy.and_then(|text| self.policies.parsed(text));
-        self.with_request(caller, asked, |request| {
-            self.decide(caller, policy.as_deref(), asked, request)
+        self.with_request(caller, access_request, |request| {
+            self.decide(caller, policy.as_deref(), access_request, request)
         })
     }
 
@@ -116,14 +117,14 @@ impl Access {
         &self,
         caller: &Caller,
         policy: Option<&iam::Policy>,
-        asked: AccessRequest<'_>,
+        access_request: AccessRequest<'_>,
         request: &iam::Request<'_>,
     ) -> Result<(), Denial> {
         let as_root = || {
             let outcome = policy.map(|policy| policy.evaluate(request).outcome);
             match outcome.unwrap_or(Outcome::NoMatch) {
                 Outcome::Allow => Ok(()),
-                _ if asked.owner == caller.account => Ok(()),
+                _ if access_request.owner == caller.account => Ok(()),
                 outcome => Err(Denial {
                     kind: PolicyKind::Resource,
                     is_explicit: outcome == Outcome::Deny,
@@ -133,15 +134,16 @@ impl Access {
         let Some(principal) = caller.principal() else {
             return as_root();
         };
-        match principal.authorize(request, asked.owner, policy) {
+        match principal.authorize(request, access_request.owner, policy) {
             Err(rejection) if caller.is_reported() => {
                 let error = AwsError::access_denied(denial(
                     caller,
-                    asked.action,
-                    asked.resource,
+                    access_request.action,
+                    access_request.resource,
                     rejection,
                 ));
-                self.reports.note(&caller.arn(), asked.action, &error);
+                self.reports
+                    .note(&caller.arn(), access_request.action, &error);
                 as_root()
             }
             decided => decided,
@@ -152,7 +154,7 @@ impl Access {
     pub fn with_request<T>(
         &self,
         caller: &Caller,
-        asked: AccessRequest<'_>,
+        access_request: AccessRequest<'_>,
         judge: impl FnOnce(&iam::Request<'_>) -> T,
     ) -> T {
         let account = caller.account.to_string();
@@ -161,20 +163,20 @@ impl Access {
             .principal()
             .map(|principal| principal.issuer_arn(caller.region.partition()));
         let names = [arn.as_str(), of_role.as_deref().unwrap_or(&arn)];
-        let mut context = self.context_of(caller, asked.owner);
-        for (key, value) in asked.keys {
+        let mut context = self.context_of(caller, access_request.owner);
+        for (key, value) in access_request.keys {
             context.insert(key, *value);
         }
-        if let Some(tags) = asked.tags {
-            context.insert_resource_tags(asked.action, tags);
+        if let Some(tags) = access_request.tags {
+            context.insert_resource_tags(access_request.action, tags);
         }
         judge(&iam::Request {
             caller: iam::Caller::Aws {
                 account: &account,
                 names: &names,
             },
-            action: asked.action,
-            resource: asked.resource,
+            action: access_request.action,
+            resource: access_request.resource,
             context: &context,
         })
     }
@@ -273,22 +275,26 @@ impl Access {
     /// # Errors
     /// Access is denied.
     pub fn permit_account(&self, caller: &Caller, action: &str) -> Result<(), AwsError> {
-        let asked = AccessRequest {
+        let access_request = AccessRequest {
             action,
             resource: "*",
             owner: caller.account,
             keys: &[],
             tags: None,
         };
-        self.permit(caller, asked)
+        self.permit(caller, access_request)
     }
 
     /// Authorizes an action on a resource that has no resource policy.
     ///
     /// # Errors
     /// Access is denied.
-    pub fn permit(&self, caller: &Caller, asked: AccessRequest<'_>) -> Result<(), AwsError> {
-        self.permit_by(caller, None, asked)
+    pub fn permit(
+        &self,
+        caller: &Caller,
+        access_request: AccessRequest<'_>,
+    ) -> Result<(), AwsError> {
+        self.permit_by(caller, None, access_request)
     }
 
     /// Like [`Self::permit`], for a resource that can have a resource policy.
@@ -299,12 +305,18 @@ impl Access {
         &self,
         caller: &Caller,
         policy: Option<&str>,
-        asked: AccessRequest<'_>,
+        access_request: AccessRequest<'_>,
     ) -> Result<(), AwsError> {
-        self.check(caller, policy, asked).map_err(|rejection| {
-            let message = denial(caller, asked.action, asked.resource, rejection);
-            AwsError::access_denied(message)
-        })
+        self.check(caller, policy, access_request)
+            .map_err(|rejection| {
+                let message = denial(
+                    caller,
+                    access_request.action,
+                    access_request.resource,
+                    rejection,
+                );
+                AwsError::access_denied(message)
+            })
     }
 
     /// Authorizes a further action that a request depends on, such as `iam:PassRole`. It is denied only if
@@ -316,12 +328,12 @@ impl Access {
         &self,
         caller: &Caller,
         policy: Option<&str>,
-        asked: AccessRequest<'_>,
+        access_request: AccessRequest<'_>,
     ) -> Result<(), AwsError> {
         if caller.principal().is_none() {
             return Ok(());
         }
-        let permitted = self.permit_by(caller, policy, asked);
+        let permitted = self.permit_by(caller, policy, access_request);
         if caller.is_reported() {
             Ok(())
         } else {
@@ -342,14 +354,14 @@ impl Access {
         if caller.named_tags().is_empty() {
             return Ok(());
         }
-        let asked = AccessRequest {
+        let access_request = AccessRequest {
             action: tag,
             resource,
             owner: caller.account,
             keys: &[],
             tags: None,
         };
-        self.permit_too(caller, None, asked)
+        self.permit_too(caller, None, access_request)
     }
 }
 
@@ -395,14 +407,14 @@ mod tests {
         let account = AccountId::from_number(caller).unwrap();
         let caller = Caller::internal(account, levada_types::Region::us_east_1());
         let owner = AccountId::from_number(111_111_111_111).unwrap();
-        let asked = AccessRequest {
+        let access_request = AccessRequest {
             action: "sqs:SendMessage",
             resource: QUEUE,
             owner,
             keys: &[("sns:Protocol", "sqs")],
             tags: None,
         };
-        Access::new(Clock::system(), Arc::default()).check(&caller, policy, asked)
+        Access::new(Clock::system(), Arc::default()).check(&caller, policy, access_request)
     }
 
     #[test]

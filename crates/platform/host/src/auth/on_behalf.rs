@@ -44,14 +44,14 @@ impl OnBehalf<'_> {
             ResolvedRole::Stored { role: row, .. } => (role.arn(&caller.region), Some(&row.tags)),
             _ => (None, None),
         };
-        let asked = AccessRequest {
+        let access_request = AccessRequest {
             action: "iam:PassRole",
             resource: known.as_deref().unwrap_or(arn),
             owner: caller.account,
             keys: &[("iam:PassedToService", service)],
             tags,
         };
-        self.host.access.permit_too(caller, None, asked)
+        self.host.access.permit_too(caller, None, access_request)
     }
 
     /// Authorizes each of `actions` on a queue.
@@ -59,16 +59,18 @@ impl OnBehalf<'_> {
         self.host.options.check_region(&queue.region)?;
         let policy = queue.attributes.get(POLICY).map(String::as_str);
         actions.iter().try_for_each(|action| {
-            let asked = AccessRequest {
+            let access_request = AccessRequest {
                 action,
                 resource: &queue.arn,
                 owner: queue.account,
                 keys: &[],
                 tags: Some(&queue.tags),
             };
-            self.host
-                .access
-                .permit_too(&self.caller.in_region(&queue.region), policy, asked)
+            self.host.access.permit_too(
+                &self.caller.in_region(&queue.region),
+                policy,
+                access_request,
+            )
         })
     }
 
@@ -77,7 +79,7 @@ impl OnBehalf<'_> {
         let (region, owner, row) = (&stream.region, stream.account, &stream.row);
         self.host.options.check_region(region)?;
         let partition = region.partition();
-        let asked = AccessRequest {
+        let access_request = AccessRequest {
             action: "kinesis:GetRecords",
             resource: &format!(
                 "arn:{partition}:kinesis:{region}:{owner}:stream/{}",
@@ -90,6 +92,6 @@ impl OnBehalf<'_> {
         let policy = Some(row.policy.as_str()).filter(|policy| !policy.is_empty());
         self.host
             .access
-            .permit_too(&self.caller.in_region(region), policy, asked)
+            .permit_too(&self.caller.in_region(region), policy, access_request)
     }
 }

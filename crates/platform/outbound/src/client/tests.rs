@@ -5,7 +5,7 @@ use crate::limits::SHARED_CONNECTIONS_MAX;
 use crate::mock_server::{Reply, StandIn, client, hasty_client};
 
 /// Sends a request as the given identity, and returns its status.
-async fn ask(client: &Client, url: &str, party: usize) -> Result<StatusCode, CallError> {
+async fn send_as(client: &Client, url: &str, party: usize) -> Result<StatusCode, CallError> {
     let endpoint = Endpoint::parse(url).unwrap();
     let mut name = [0; 32];
     name[..8].copy_from_slice(&party.to_be_bytes());
@@ -31,8 +31,8 @@ async fn connection_with_timed_out_request_is_not_reused() {
     .await;
     let client = hasty_client();
     for (path, connections) in [("/", 1), ("/", 1), ("/hang", 1), ("/", 2), ("/", 2)] {
-        let asked = ask(&client, &server.url(path), 0).await;
-        assert_eq!(asked.is_ok(), path == "/", "{asked:?}");
+        let result = send_as(&client, &server.url(path), 0).await;
+        assert_eq!(result.is_ok(), path == "/", "{result:?}");
         assert_eq!(server.connections(), connections, "{path}");
     }
 }
@@ -42,14 +42,14 @@ async fn each_identity_has_a_connection_and_lru_is_evicted() {
     let server = StandIn::plain_http2(|_| Reply::status(200)).await;
     let (client, url) = (client(&[]), server.url("/"));
     for party in 0..=SHARED_CONNECTIONS_MAX {
-        ask(&client, &url, party).await.unwrap();
+        send_as(&client, &url, party).await.unwrap();
         // Identity 0 is used constantly, so its connection is never evicted.
-        ask(&client, &url, 0).await.unwrap();
+        send_as(&client, &url, 0).await.unwrap();
     }
     let all = SHARED_CONNECTIONS_MAX + 1;
     assert_eq!(server.connections(), all);
-    ask(&client, &url, all - 1).await.unwrap();
+    send_as(&client, &url, all - 1).await.unwrap();
     assert_eq!(server.connections(), all);
-    ask(&client, &url, 1).await.unwrap();
+    send_as(&client, &url, 1).await.unwrap();
     assert_eq!(server.connections(), all + 1);
 }

@@ -139,7 +139,7 @@ impl<'a> Desk<'a> {
     /// # Errors
     /// The view fails, or the visitor is not permitted to use it.
     #[boxed]
-    pub async fn ask(&self, view: &str, question: &Value) -> Result<Value, ConsoleError> {
+    pub async fn query_view(&self, view: &str, question: &Value) -> Result<Value, ConsoleError> {
         let operation = self.gateway.admin_operation(view);
         let is_change = operation.is_some_and(|operation| operation.is_change);
         let is_known = operation.is_some() || NODE_VIEWS.contains(&view);

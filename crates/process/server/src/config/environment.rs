@@ -225,13 +225,13 @@ pub fn unknown_variables(variables: impl IntoIterator<Item = (String, String)>) 
 /// Collects the known variables by recording which ones [`overlay`] reads.
 fn known_variables() -> Vec<String> {
     let known = RefCell::new(OF_COMMANDS.map(str::to_owned).to_vec());
-    let ask = |name: &str| {
+    let record_name = |name: &str| {
         known.borrow_mut().push(name.to_owned());
         None
     };
     // No variable has a value, so this cannot fail.
-    let asked = overlay(&mut File::default(), &ask);
-    debug_assert!(asked.is_ok());
+    let result = overlay(&mut File::default(), &record_name);
+    debug_assert!(result.is_ok());
     known.into_inner()
 }
 

@@ -11,7 +11,7 @@ use levada_types::attribute::encode_item;
 use levada_types::limits::BATCH_GET_BYTES_MAX;
 
 use super::context::Context;
-use super::items::{asks_capacity, key_of, read_of, read_units, write_of, write_units};
+use super::items::{is_capacity_requested, key_of, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
 use super::{convert, errors, keys};
 use crate::codec::{
@@ -35,11 +35,11 @@ pub(super) async fn get(
 ) -> Result<BatchGetItemResponse, Failure> {
     let mut wanted = Vec::new();
     let mut size = EncodedSize::default();
-    for (name, asked) in request.request_items.unwrap_or_default() {
+    for (name, table_request) in request.request_items.unwrap_or_default() {
         let table = cx.table(Some(&name)).await?;
-        let projection = convert::paths(asked.projection()?);
+        let projection = convert::paths(table_request.projection()?);
         let mut seen = BTreeSet::new();
-        for key in asked.keys.iter().flatten() {
+        for key in table_request.keys.iter().flatten() {
             keys::check_key(&table, key)?;
             // Each read carries its own copy.
             projection.iter().try_for_each(|path| size.add(path))?;
@@ -47,13 +47,13 @@ pub(super) async fn get(
                 return Err(duplicates().into());
             }
         }
-        wanted.push((name, table, asked, projection));
+        wanted.push((name, table, table_request, projection));
     }
     let mut response = BatchGetItemResponse::default();
     let mut consumed: Vec<ConsumedCapacity> = Vec::new();
     let mut bytes = 0;
-    for (name, table, asked, projection) in wanted {
-        let all = asked.keys.as_deref().unwrap_or_default();
+    for (name, table, table_request, projection) in wanted {
+        let all = table_request.keys.as_deref().unwrap_or_default();
         let (mut items, mut units, mut done) = (Vec::new(), 0.0, 0);
         while done < all.len() && bytes < BATCH_GET_BYTES_MAX as u64 {
             let keys = &all[done..all.len().min(done + ITEMS_AT_ONCE)];
@@ -75,7 +75,7 @@ pub(super) async fn get(
                     break;
                 }
                 bytes += item.item_bytes.max(item.item.len() as u64);
-                units += read_units(item.item_bytes, asked.consistent_read);
+                units += read_units(item.item_bytes, table_request.consistent_read);
                 items.extend(EncodedItem::new(&item.item));
                 done += 1;
             }
@@ -83,7 +83,7 @@ pub(super) async fn get(
         if done < all.len() {
             let left = KeysAndAttributes {
                 keys: Some(all[done..].to_vec()),
-                ..asked.clone()
+                ..table_request.clone()
             };
             response.unprocessed_keys.insert(name.clone(), left);
         }
@@ -94,7 +94,7 @@ pub(super) async fn get(
         response.responses.insert(name, items);
     }
     response.consumed_capacity =
-        asks_capacity(request.return_consumed_capacity.as_ref()).then_some(consumed);
+        is_capacity_requested(request.return_consumed_capacity.as_ref()).then_some(consumed);
     Ok(response)
 }
 
@@ -153,7 +153,7 @@ pub(super) async fn write(
             capacity_units,
         });
     Ok(BatchWriteItemResponse {
-        consumed_capacity: asks_capacity(request.return_consumed_capacity.as_ref())
+        consumed_capacity: is_capacity_requested(request.return_consumed_capacity.as_ref())
             .then(|| consumed.collect()),
         ..BatchWriteItemResponse::default()
     })

@@ -125,14 +125,14 @@ impl Context<'_> {
         if let Some(index) = self.index {
             resource.extend(["/index/", index]);
         }
-        let asked = AccessRequest {
+        let access_request = AccessRequest {
             action: &format!("dynamodb:{}", self.action),
             resource: &resource,
             owner,
             keys: &[],
             tags,
         };
-        access.permit_by(self.caller, policy, asked)
+        access.permit_by(self.caller, policy, access_request)
     }
 
     /// Changes a table, and returns it as it was before and after. If another request changed it meanwhile, `edit` is

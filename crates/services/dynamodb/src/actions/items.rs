@@ -24,8 +24,8 @@ const WRITE_UNIT_BYTES: u64 = 1_024;
 const READ_UNIT_BYTES: u64 = 4_096;
 
 /// Whether the response should include the consumed capacity.
-pub(super) fn asks_capacity(asked: Option<&String>) -> bool {
-    asked.is_some_and(|asked| asked != "NONE")
+pub(super) fn is_capacity_requested(return_capacity: Option<&String>) -> bool {
+    return_capacity.is_some_and(|return_capacity| return_capacity != "NONE")
 }
 
 /// The write capacity units of an item.
@@ -45,11 +45,11 @@ pub(super) fn read_units(bytes: u64, consistent: Option<bool>) -> f64 {
 
 /// The consumed capacity, if it was requested.
 pub(super) fn capacity(
-    asked: Option<&String>,
+    return_capacity: Option<&String>,
     table: &Table,
     units: f64,
 ) -> Option<ConsumedCapacity> {
-    asks_capacity(asked).then(|| ConsumedCapacity {
+    is_capacity_requested(return_capacity).then(|| ConsumedCapacity {
         table_name: table.row.name.clone(),
         capacity_units: units,
     })
@@ -92,7 +92,7 @@ async fn write_one(
     cx: &Context<'_>,
     table: Arc<Table>,
     write: ItemWrite,
-    asked: Option<&String>,
+    return_capacity: Option<&String>,
 ) -> Result<WriteItemResponse, Failure> {
     EncodedSize::default().add(&write)?;
     let action = write.action.clone();
@@ -106,7 +106,7 @@ async fn write_one(
     errors::check_write_result(&table, action.as_ref(), &result)?;
     Ok(WriteItemResponse {
         attributes: errors::returned(&result)?,
-        consumed_capacity: capacity(asked, &table, write_units(result.item_bytes)),
+        consumed_capacity: capacity(return_capacity, &table, write_units(result.item_bytes)),
     })
 }
 

@@ -19,7 +19,7 @@ use crate::codec::{
 };
 
 /// The parameters that `Query` and `Scan` have in common.
-struct Asked<'a> {
+struct PageOptions<'a> {
     index: Option<&'a str>,
     start: Option<&'a Item>,
     limit: Option<i64>,
@@ -50,7 +50,7 @@ pub(super) async fn query(
     if let Some(chosen) = &parts.keys {
         check_types(schema, chosen)?;
     }
-    let asked = Asked {
+    let options = PageOptions {
         index: request.index_name.as_deref(),
         start: request.exclusive_start_key.as_ref(),
         limit: request.limit,
@@ -59,7 +59,7 @@ pub(super) async fn query(
         capacity: request.return_consumed_capacity.as_ref(),
     };
     let backward = request.scan_index_forward == Some(false);
-    page(cx, &table, index, parts, asked, |query| {
+    page(cx, &table, index, parts, options, |query| {
         query.backward = backward
     })
     .await
@@ -77,7 +77,7 @@ pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageR
         Some(name) => Some(keys::index(&table, name)?),
         None => None,
     };
-    let asked = Asked {
+    let options = PageOptions {
         index: request.index_name.as_deref(),
         start: request.exclusive_start_key.as_ref(),
         limit: request.limit,
@@ -87,7 +87,7 @@ pub(super) async fn scan(cx: &Context<'_>, request: ScanRequest) -> Result<PageR
     };
     let number = |n: Option<i64>| n.and_then(|n| u32::try_from(n).ok()).unwrap_or_default();
     let (segment, segments) = (number(request.segment), number(request.total_segments));
-    page(cx, &table, index, parts, asked, |query| {
+    page(cx, &table, index, parts, options, |query| {
         query.segment = segment;
         query.segments = segments;
     })
@@ -113,23 +113,23 @@ async fn page(
     table: &Arc<Table>,
     index: Option<&IndexConfig>,
     parts: PageExpressions,
-    asked: Asked<'_>,
+    options: PageOptions<'_>,
     more: impl FnOnce(&mut QueryTable) + Send,
 ) -> Result<PageResponse, Failure> {
-    if let Some(start) = asked.start {
+    if let Some(start) = options.start {
         keys::check_start(table, index, start)?;
     }
-    let limit = asked.limit.and_then(|limit| u64::try_from(limit).ok());
+    let limit = options.limit.and_then(|limit| u64::try_from(limit).ok());
     let mut query = QueryTable {
         table: table.row.table,
         version: table.row.config_version,
-        index: asked.index.unwrap_or_default().to_owned(),
-        after: asked.start.map(encode_item).unwrap_or_default(),
+        index: options.index.unwrap_or_default().to_owned(),
+        after: options.start.map(encode_item).unwrap_or_default(),
         filter: convert::condition(parts.filter),
         projection: convert::paths(parts.projection),
         rows_max: limit.unwrap_or(u64::MAX),
         bytes_max: TABLE_PAGE_BYTES_MAX as u64,
-        count_only: asked.counts_only,
+        count_only: options.counts_only,
         ..QueryTable::default()
     };
     if let Some(chosen) = parts.keys {
@@ -140,13 +140,13 @@ async fn page(
     query.rows_max = query.rows_max.min(page_rows_max(&query));
     let read = cx.broker.query_table(table, &query).await?;
     let items = read.items.iter().filter_map(EncodedItem::new).collect();
-    let units = read_units(read.bytes, asked.consistent);
+    let units = read_units(read.bytes, options.consistent);
     Ok(PageResponse {
-        items: (!asked.counts_only).then_some(items),
+        items: (!options.counts_only).then_some(items),
         count: read.found,
         scanned_count: read.looked_at,
         last_evaluated_key: found(&read.last)?,
-        consumed_capacity: capacity(asked.capacity, table, units),
+        consumed_capacity: capacity(options.capacity, table, units),
     })
 }
 

@@ -17,7 +17,7 @@ use prost::Message as _;
 use sha2::{Digest, Sha256};
 
 use super::context::Context;
-use super::items::{asks_capacity, read_of, read_units, write_of, write_units};
+use super::items::{is_capacity_requested, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
 use super::{convert, errors, keys};
 use crate::codec::{
@@ -109,9 +109,9 @@ pub(super) async fn write(
     }
     // AWS counts the writes of a transaction twice.
     let units = results().map(|((result, table), _)| (table, 2.0 * write_units(result.item_bytes)));
-    let asks = asks_capacity(request.return_consumed_capacity.as_ref());
+    let returns_capacity = is_capacity_requested(request.return_consumed_capacity.as_ref());
     Ok(TransactWriteItemsResponse {
-        consumed_capacity: asks.then(|| by_table(units)),
+        consumed_capacity: returns_capacity.then(|| by_table(units)),
     })
 }
 
@@ -228,11 +228,11 @@ pub(super) async fn get(
         item: EncodedItem::new(&item.item),
     });
     let responses = responses.collect();
-    let asks = asks_capacity(request.return_consumed_capacity.as_ref());
+    let returns_capacity = is_capacity_requested(request.return_consumed_capacity.as_ref());
     let units = tables.iter().zip(&reply.items);
     let units = units.map(|(table, item)| (table, 2.0 * read_units(item.item_bytes, Some(true))));
     Ok(TransactGetItemsResponse {
         responses,
-        consumed_capacity: asks.then(|| by_table(units)),
+        consumed_capacity: returns_capacity.then(|| by_table(units)),
     })
 }

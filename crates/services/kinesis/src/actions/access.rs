@@ -67,17 +67,19 @@ pub(super) fn check_access(
     let (resource, action) = (arn.to_string(), cx.action);
     let is_opened = owner == cx.caller.account || attached.actions().contains(&action);
     let policy = policy.filter(|policy| !policy.is_empty() && is_opened);
-    let asked = AccessRequest {
+    let access_request = AccessRequest {
         action: &format!("kinesis:{}", action.name()),
         resource: &resource,
         owner,
         keys: &[],
         tags,
     };
-    access.check(cx.caller, policy, asked).map_err(|denial| {
-        let why = |action: &str| denial.words(action);
-        KinesisError::access_denied(&cx.caller.arn(), action.name(), &resource, why)
-    })
+    access
+        .check(cx.caller, policy, access_request)
+        .map_err(|denial| {
+            let why = |action: &str| denial.words(action);
+            KinesisError::access_denied(&cx.caller.arn(), action.name(), &resource, why)
+        })
 }
 
 /// Rejects all client writes to the audit stream, because readers could not distinguish forged events from real ones.

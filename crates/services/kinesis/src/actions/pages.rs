@@ -8,9 +8,9 @@ use super::opaque_tokens::{Fields, Kind, VALID_FOR_MS};
 use crate::codec::{KinesisError, KinesisErrorKind, ShardId};
 
 /// The size of a page. As on AWS, `max` is the default and the upper bound.
-pub(super) fn size(asked: Option<i64>, max: usize) -> usize {
-    let asked = asked.and_then(|n| usize::try_from(n).ok());
-    asked.unwrap_or(max).min(max)
+pub(super) fn size(requested: Option<i64>, max: usize) -> usize {
+    let requested = requested.and_then(|n| usize::try_from(n).ok());
+    requested.unwrap_or(max).min(max)
 }
 
 /// The first `max` rows, and whether there are more.

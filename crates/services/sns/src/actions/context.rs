@@ -99,7 +99,7 @@ impl Context<'_> {
         // The caller's account. A topic's default policy allows only its owner, by a condition on this key.
         let mut all = vec![("aws:SourceOwner", caller.as_str())];
         all.extend_from_slice(keys);
-        let asked = AccessRequest {
+        let request = AccessRequest {
             action: &format!("SNS:{action}"),
             resource: &topic.arn(),
             owner: topic.account,
@@ -107,7 +107,7 @@ impl Context<'_> {
             tags: Some(&topic.row.tags),
         };
         let access = &self.host.access;
-        access.check(self.caller, policy_of(topic), asked)
+        access.check(self.caller, policy_of(topic), request)
     }
 
     /// Checks that the caller's identity-based policies allow `action` on a resource.
@@ -117,14 +117,14 @@ impl Context<'_> {
         action: &str,
     ) -> Result<(), SnsError> {
         let resource = arn.to_string();
-        let asked = AccessRequest {
+        let request = AccessRequest {
             action: &format!("SNS:{action}"),
             resource: &resource,
             owner: self.caller.account,
             keys: &[],
             tags: None,
         };
-        let checked = self.host.access.check(self.caller, None, asked);
+        let checked = self.host.access.check(self.caller, None, request);
         checked.map_err(|denial| self.authorization_error(action, arn, denial))
     }
 

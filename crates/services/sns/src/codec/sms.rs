@@ -123,7 +123,7 @@ pub struct GetSMSAttributesRequest {
 impl GetSMSAttributesRequest {
     /// Whether the setting was requested.
     fn wants(&self, name: &str) -> bool {
-        self.attributes.is_empty() || self.attributes.iter().any(|asked| asked == name)
+        self.attributes.is_empty() || self.attributes.iter().any(|requested| requested == name)
     }
 
     /// Builds the response from the account's settings: the requested ones, and the spend limit.

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 
 use super::endpoint_shown;
 use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN, RENDERED_COPIES};
-use super::outbound_message::{OutboundMessage, asks_to_confirm};
+use super::outbound_message::{OutboundMessage, is_confirmation_payload};
 use super::settings::Settings;
 use super::wakeup::Wakeup;
 use crate::codec::SubscriptionAttributes;
@@ -177,7 +177,7 @@ impl PartitionInbox {
             Claimed {
                 claim: Claim {
                     receipt: message.receipt,
-                    is_confirmation: asks_to_confirm(&message.record.payload),
+                    is_confirmation: is_confirmation_payload(&message.record.payload),
                     first_claimed_at: message.first_received_at,
                     span,
                 },

@@ -52,7 +52,7 @@ struct DecodedMessage<'a> {
 }
 
 /// Whether a payload is a subscription confirmation.
-pub(super) fn asks_to_confirm(payload: &Bytes) -> bool {
+pub(super) fn is_confirmation_payload(payload: &Bytes) -> bool {
     let stored = StoredMessage::from_payload(payload.clone()).ok();
     let notification = stored.and_then(|stored| stored.notification);
     notification.is_some_and(|notification| !notification.subscribe_url.is_empty())

@@ -81,8 +81,8 @@ impl Schedule {
         let Some(delay) = delay.filter(|_| !is_over) else {
             return Next::GiveUp(GiveUp::Exhausted);
         };
-        let asked = report.wait.unwrap_or_default();
-        let delay = Duration::from_millis(delay).max(asked);
+        let requested = report.wait.unwrap_or_default();
+        let delay = Duration::from_millis(delay).max(requested);
         Next::Later(match is_sent_twice {
             true => delay.max(REPEAT_WAIT_MIN).max(behind.since_first),
             false => delay,
@@ -190,13 +190,14 @@ mod tests {
     #[test]
     fn retry_after_extends_the_delay() {
         let schedule = http(RetryPolicy::HTTP_DEFAULT);
-        let asks = |secs| Report::retry(Some(429), "").with_wait(Some(Duration::from_secs(secs)));
+        let retry_after =
+            |secs| Report::retry(Some(429), "").with_wait(Some(Duration::from_secs(secs)));
         let later = |secs| Next::Later(Duration::from_secs(secs));
-        assert_eq!(schedule.next(tried(1), &asks(90)), later(90));
+        assert_eq!(schedule.next(tried(1), &retry_after(90)), later(90));
         // The policy's own delay is the minimum.
-        assert_eq!(schedule.next(tried(1), &asks(1)), later(20));
+        assert_eq!(schedule.next(tried(1), &retry_after(1)), later(20));
         let given_up = Next::GiveUp(GiveUp::Exhausted);
-        assert_eq!(schedule.next(tried(4), &asks(90)), given_up);
+        assert_eq!(schedule.next(tried(4), &retry_after(90)), given_up);
     }
 
     fn unsure() -> Report {

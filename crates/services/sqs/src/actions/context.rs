@@ -92,7 +92,7 @@ impl Context<'_> {
             // No policy can grant this action to another account.
             None => return Err(Denial::NOT_OPENED),
         };
-        let asked = AccessRequest {
+        let request = AccessRequest {
             action: action.in_policies(),
             resource: &queue.arn,
             owner: queue.account,
@@ -100,7 +100,7 @@ impl Context<'_> {
             tags: Some(&queue.tags),
         };
         let access = &self.host.access;
-        access.check(self.caller, policy_of(queue), asked)
+        access.check(self.caller, policy_of(queue), request)
     }
 
     /// Like `queue`, after catching up with the catalog leader. For actions that describe or update a queue: in a stale

@@ -134,7 +134,7 @@ impl QueueAttributes {
         if fifo_name && !attributes.contains_key("FifoQueue") {
             return Err(invalid_name(false));
         }
-        if !fifo_name && asks_for_fifo(attributes) {
+        if !fifo_name && requests_fifo(attributes) {
             return Err(invalid_name(true));
         }
         let mut read = Self::read(attributes, fifo_name, true)?;
@@ -453,7 +453,7 @@ fn canonical(name: Name, value: &str) -> String {
 }
 
 /// Whether the attributes of a new queue specify a FIFO queue.
-pub(super) fn asks_for_fifo(attributes: &BTreeMap<String, String>) -> bool {
+pub(super) fn requests_fifo(attributes: &BTreeMap<String, String>) -> bool {
     let value = attributes.get(Name::FifoQueue.as_str());
     value.and_then(|value| yes_or_no(value)) == Some(true)
 }

@@ -9,7 +9,7 @@ use levada_wire::protocol::xml::XmlWriter;
 use levada_wire::protocol::{Output, json};
 use serde::{Deserialize, Serialize};
 
-use super::attributes::{asks_for_fifo, invalid_name};
+use super::attributes::{invalid_name, requests_fifo};
 use super::tag_queue::{check_tags, tags_from_form};
 use super::{QueueAttributes, Shape, SqsError, validate};
 
@@ -47,7 +47,7 @@ impl Shape for CreateQueueRequest {
     fn check(&self) -> Result<(), SqsError> {
         validate::required(&self.queue_name, "QueueName")?;
         if self.queue_name.parse::<QueueName>().is_err() {
-            return Err(invalid_name(asks_for_fifo(&self.attributes)));
+            return Err(invalid_name(requests_fifo(&self.attributes)));
         }
         self.queue_attributes()?;
         check_tags(&self.tags, &self.queue_name)

@@ -72,7 +72,7 @@ async fn chart(view: &View<'_>, alarm: &Definition) -> Markup {
         }
         queries.push(query);
         let request = json!({ "prefix": alarm.metric.namespace, "name": alarm.metric.metric_name });
-        let known = view.ask::<MetricList>("metrics/list", request).await;
+        let known = view.fetch::<MetricList>("metrics/list", request).await;
         is_unknown = known.as_ref().is_ok_and(|known| known.total == 0);
         let unit = alarm
             .unit

@@ -171,7 +171,7 @@ pub(super) async fn release(form: &mut Form<'_>, queue: &str, is_group: bool) ->
     };
     form.title("Release message", &format!("{subject} becomes available again. If its consumer is still running, it may be processed twice."));
     form.submit()?;
-    view.ask_slow::<Released>("queues/release-messages", request)
+    view.fetch_slow::<Released>("queues/release-messages", request)
         .await?;
     form.redirect(&["queues", queue], Notice::RELEASED)
 }

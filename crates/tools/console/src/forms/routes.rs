@@ -55,7 +55,7 @@ async fn load<T: DeserializeOwned>(
     list: &str,
     name: &str,
 ) -> Result<T, PageError> {
-    view.ask_slow(&format!("{list}/show"), json!({ "name": name }))
+    view.fetch_slow(&format!("{list}/show"), json!({ "name": name }))
         .await
 }
 

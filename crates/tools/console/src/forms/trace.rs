@@ -24,7 +24,7 @@ pub(super) async fn sample(form: &mut Form<'_>) -> FormResult {
     let percent = parse_percent(&percent)
         .map_err(|expected| form.reject("percent", format!("Enter {expected}.")))?;
     form.view
-        .ask_slow::<Sampling>(
+        .fetch_slow::<Sampling>(
             "trace/set",
             json!({ "resource": resource, "percent": percent }),
         )

@@ -12,7 +12,7 @@ use crate::words;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let alarms = view
-        .ask::<AlarmList>("alarms/list", json!({ "after": view.query.get("after") }))
+        .fetch::<AlarmList>("alarms/list", json!({ "after": view.query.get("after") }))
         .await?;
     let mut found: Vec<&Alarm> = alarms.alarms.iter().collect();
     found.sort_by_key(|alarm| order(alarm));
@@ -67,7 +67,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     let details = view
         .or_before(
             name,
-            view.ask::<AlarmDetails>("alarms/show", json!({ "name": name })),
+            view.fetch::<AlarmDetails>("alarms/show", json!({ "name": name })),
         )
         .await?;
     let alarm = &details.alarm;

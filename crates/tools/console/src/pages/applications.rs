@@ -19,8 +19,8 @@ const OPERATIONS_MAX: usize = 8;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let after = view.query.get("after");
-    let asked = view.ask::<ApplicationList>("applications/list", json!({ "after": after }));
-    let found = view.or_before("applications", asked).await?;
+    let pending = view.fetch::<ApplicationList>("applications/list", json!({ "after": after }));
+    let found = view.or_before("applications", pending).await?;
     let body = html! {
         h1 { "Applications" }
         @if found.applications.is_empty() {
@@ -62,9 +62,9 @@ fn since(view: &View<'_>, one: &Application) -> maud::Markup {
 }
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
-    let asked = view.ask::<ApplicationDetails>("applications/show", json!({ "name": name }));
+    let pending = view.fetch::<ApplicationDetails>("applications/show", json!({ "name": name }));
     let found = view
-        .or_before(&format!("application {name}"), asked)
+        .or_before(&format!("application {name}"), pending)
         .await?;
     let outputs = &found.outputs;
     let mut results = Vec::new();

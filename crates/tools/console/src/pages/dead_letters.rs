@@ -118,10 +118,10 @@ pub(crate) async fn page(
     let question = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });
     let tasks = json!({ "SourceArn": view.queue_arn(name), "MaxResults": 3 });
     let (queue, peeked, tasks, functions) = futures::join!(
-        view.ask::<QueueDetails>("queues/show", json!({ "name": name })),
-        view.ask::<Peek>("queues/peek", question),
+        view.fetch::<QueueDetails>("queues/show", json!({ "name": name })),
+        view.fetch::<Peek>("queues/peek", question),
         view.call("AmazonSQS.ListMessageMoveTasks", tasks),
-        view.ask::<FunctionList>("functions/list", json!({})),
+        view.fetch::<FunctionList>("functions/list", json!({})),
     );
     let queue = queue?;
     let sources = &queue.dead_letter_sources;
@@ -341,7 +341,7 @@ pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, PageEr
     let mut input = Submission::new(view, None);
     if input.selected.iter().any(|id| !id.contains(':')) {
         let request = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });
-        let page: Peek = view.ask("queues/peek", request).await?;
+        let page: Peek = view.fetch("queues/peek", request).await?;
         input.resolve_ids(&page.messages);
     }
     let form = &input.form;

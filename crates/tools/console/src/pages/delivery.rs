@@ -16,7 +16,7 @@ use crate::words;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let streams = view
-        .ask::<DeliveryStreamList>("firehose/list", json!({ "after": view.query.get("after") }))
+        .fetch::<DeliveryStreamList>("firehose/list", json!({ "after": view.query.get("after") }))
         .await?;
     let body = html! {
         h1 { "Delivery streams" }
@@ -52,7 +52,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     let details = view
         .or_before(
             name,
-            view.ask::<DeliveryStreamDetails>("firehose/show", json!({ "name": name })),
+            view.fetch::<DeliveryStreamDetails>("firehose/show", json!({ "name": name })),
         )
         .await?;
     let (stream, failed) = (&details.stream, &details.error_output);
@@ -104,7 +104,7 @@ pub(crate) async fn change(
     form: &Members,
 ) -> Result<String, PageError> {
     if form.get("do") == Some("flush") {
-        view.ask::<DeliveryStreamDetails>("firehose/flush", json!({ "name": name }))
+        view.fetch::<DeliveryStreamDetails>("firehose/flush", json!({ "name": name }))
             .await?;
     }
     Ok(view.link(&["delivery", name], &[]))

@@ -56,7 +56,7 @@ pub(crate) async fn page(view: &View<'_>, source: Source, name: &str) -> Result<
             "limit": limit(view) - previous("scanned") % limit(view),
         });
         match view
-            .ask::<SearchStep>(&format!("{}/search", source.section), request)
+            .fetch::<SearchStep>(&format!("{}/search", source.section), request)
             .await
         {
             Ok(step) => {

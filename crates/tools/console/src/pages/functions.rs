@@ -21,7 +21,7 @@ const LOGS: usize = 10;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let functions = view
-        .ask::<FunctionList>(
+        .fetch::<FunctionList>(
             "functions/list",
             json!({ "after": view.query.get("after") }),
         )
@@ -72,11 +72,11 @@ fn state(function: &Function) -> Markup {
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let show = view.or_before(
         name,
-        view.ask::<FunctionDetails>("functions/show", json!({ "name": name })),
+        view.fetch::<FunctionDetails>("functions/show", json!({ "name": name })),
     );
     let (function, logs) = futures::join!(
         show,
-        view.ask::<Logs>("functions/logs", json!({ "name": name }))
+        view.fetch::<Logs>("functions/logs", json!({ "name": name }))
     );
     let function = &function?.function;
     let average = function.average_ms;
@@ -169,7 +169,7 @@ pub(crate) async fn change(
         Some("resume") => "functions/resume",
         _ => return Ok(view.link(&["functions", name], &[])),
     };
-    view.ask::<FunctionDetails>(
+    view.fetch::<FunctionDetails>(
         operation,
         json!({ "name": name, "source": form.get("source") }),
     )

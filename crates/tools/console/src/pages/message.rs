@@ -34,7 +34,7 @@ async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, PageErr
     let partition: u64 = partition.parse().map_err(|_| gone())?;
     let question =
         json!({ "name": queue, "after": at, "count": 1, "partition": partition, "state": "all" });
-    let peeked = view.ask::<Peek>("queues/peek", question).await?;
+    let peeked = view.fetch::<Peek>("queues/peek", question).await?;
     let message = peeked.messages.into_iter().next().ok_or_else(gone)?;
     if position_segment(&message) == at {
         Ok(message)

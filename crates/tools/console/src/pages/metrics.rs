@@ -50,7 +50,7 @@ async fn list(view: &View<'_>) -> Result<Markup, PageError> {
         .clamp(1, u32::MAX.into()) as usize;
     let request =
         json!({ "prefix": namespace, "text": text, "after": ((page - 1) * PAGE).to_string() });
-    let mut list: MetricList = view.ask("metrics/list", request).await?;
+    let mut list: MetricList = view.fetch("metrics/list", request).await?;
     if let Some(namespace) = namespace {
         list.namespaces.entry(namespace.to_owned()).or_default();
     }

@@ -17,9 +17,12 @@ use crate::words;
 
 pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let (status, report, doctor) = futures::join!(
-        view.ask_plain::<Status>("status", Value::Null),
-        view.or_before("report", view.ask_plain::<Report>("report", json!({}))),
-        view.or_before("doctor", view.ask_plain::<Diagnosis>("doctor", json!({}))),
+        view.fetch_global::<Status>("status", Value::Null),
+        view.or_before("report", view.fetch_global::<Report>("report", json!({}))),
+        view.or_before(
+            "doctor",
+            view.fetch_global::<Diagnosis>("doctor", json!({}))
+        ),
     );
     let status = status?;
     let reports: BTreeMap<&str, &Health> = report

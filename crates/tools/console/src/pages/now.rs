@@ -19,11 +19,14 @@ const GROUP_MIN: usize = 4;
 
 /// Renders the page, and returns it with the finding counts.
 pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
-    let doctor = view.or_before("doctor", view.ask_plain::<Diagnosis>("doctor", json!({})));
-    let checks = view.ask::<Checks>("topology/checks", json!({ "allow_stale": true }));
+    let doctor = view.or_before(
+        "doctor",
+        view.fetch_global::<Diagnosis>("doctor", json!({})),
+    );
+    let checks = view.fetch::<Checks>("topology/checks", json!({ "allow_stale": true }));
     let (doctor, status, checks) = futures::join!(
         doctor,
-        view.ask_plain::<Status>("status", Value::Null),
+        view.fetch_global::<Status>("status", Value::Null),
         view.or_before("checks", checks)
     );
     let mut found: Vec<Trouble> = Vec::new();

@@ -21,7 +21,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let mut after = None;
     for _ in 0..PAGES_MAX {
         let page = view
-            .ask_plain::<EntryList>("outbox/list", json!({ "after": after }))
+            .fetch_global::<EntryList>("outbox/list", json!({ "after": after }))
             .await?;
         after = page.after;
         entries.extend(page.entries);
@@ -63,7 +63,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
 
 pub(crate) async fn one(view: &View<'_>, id: &str) -> Result<Page, PageError> {
     let EntryDetails { entry, text, .. } = view
-        .ask_plain::<EntryDetails>("outbox/show", json!({ "id": id }))
+        .fetch_global::<EntryDetails>("outbox/show", json!({ "id": id }))
         .await?;
     let link = entry.confirm_url.as_deref().unwrap_or_default();
     let topic = entry

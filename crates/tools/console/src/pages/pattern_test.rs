@@ -33,7 +33,7 @@ pub(crate) async fn page(view: &View<'_>) -> Page {
     let name = function.unwrap_or(bus(view));
     let result = match event {
         Some(event) => Some(
-            view.ask::<PatternTest>(
+            view.fetch::<PatternTest>(
                 &format!("{section}/try"),
                 json!({ "name": name, "record": event, "policy": pattern }),
             )

@@ -37,7 +37,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let query = ["q", "state"].map(|key| (key, view.query.get(key).unwrap_or_default()));
     let (search, state) = (view.query.get("q"), view.query.get("state"));
     let request = json!({ "text": search, "state": state, "after": view.query.get("after"), "count": PAGE_SIZE });
-    let list: PipeList = view.ask("pipes/list", request).await?;
+    let list: PipeList = view.fetch("pipes/list", request).await?;
     let placeholder = match search.or(state) {
         Some(_) => "No pipes match the filter.",
         None => "There are no pipes in this account and region.",
@@ -55,7 +55,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
 }
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
-    let details: PipeDetails = view.ask("pipes/show", json!({ "name": name })).await?;
+    let details: PipeDetails = view.fetch("pipes/show", json!({ "name": name })).await?;
     let pipe = &details.pipe;
     let toggle = if pipe.state == State::Stopped {
         ("resume", "Start")

@@ -25,12 +25,12 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, PageError>
         json!({ "name": name, "count": PEEKED, "after": after, "state": view.query.get("state") });
     let show = view.or_before(
         name,
-        view.ask::<QueueDetails>("queues/show", json!({ "name": name })),
+        view.fetch::<QueueDetails>("queues/show", json!({ "name": name })),
     );
     let arn = view.queue_arn(name);
     let (queue, peeked, charts, alarms) = futures::join!(
         show,
-        view.ask::<Peek>("queues/peek", question),
+        view.fetch::<Peek>("queues/peek", question),
         chart::resource::section(view, Kind::Queue, name),
         crate::topology::alarms(view, &arn),
     );

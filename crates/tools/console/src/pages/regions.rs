@@ -18,7 +18,7 @@ struct Regions {
 }
 
 pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
-    let Regions { mut regions } = view.ask("topology/regions", json!({})).await?;
+    let Regions { mut regions } = view.fetch("topology/regions", json!({})).await?;
     let (current, default) = (&view.scope, &view.request.scope);
     regions.extend([current.region.to_string(), default.region.to_string()]);
     let section = section_of(view.query.get("section").unwrap_or_default());

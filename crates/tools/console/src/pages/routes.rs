@@ -28,7 +28,7 @@ pub(super) async fn load_list<T: DeserializeOwned>(
     list: &str,
 ) -> Result<T, PageError> {
     let request = json!({ "text": view.query.get("q"), "after": view.query.get("after"), "count": PAGE_SIZE, "allow_stale": true });
-    view.ask(&format!("{list}/list"), request).await
+    view.fetch(&format!("{list}/list"), request).await
 }
 
 pub(super) async fn load<T: DeserializeOwned>(
@@ -37,7 +37,7 @@ pub(super) async fn load<T: DeserializeOwned>(
     name: &str,
 ) -> Result<T, PageError> {
     let request = json!({ "name": name, "allow_stale": true });
-    view.ask(&format!("{list}/show"), request).await
+    view.fetch(&format!("{list}/show"), request).await
 }
 
 /// The text for a list without rows.

@@ -56,7 +56,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
     let [search, group, state] =
         query.map(|(_, value)| Some(value.trim()).filter(|value| !value.is_empty()));
     let request = json!({ "text": search, "group": group, "state": state, "after": view.query.get("after"), "count": PAGE_SIZE });
-    let list: ScheduleList = view.ask_slow("schedules/list", request).await?;
+    let list: ScheduleList = view.fetch_slow("schedules/list", request).await?;
     let controls = html! {
         input name="group" value=[group] placeholder="Any group" aria-label="Group" autocomplete="off" spellcheck="false";
         (schedule_pipe_shared::failing_filter(view))
@@ -86,7 +86,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let request = json!({ "name": name, "group": group(view) });
-    let details: ScheduleDetails = view.ask("schedules/show", request).await?;
+    let details: ScheduleDetails = view.fetch("schedules/show", request).await?;
     let (schedule, now_ms) = (&details.schedule, view.now_ms);
     let toggle = if schedule.state == State::Disabled {
         ("resume", "Enable")

@@ -20,9 +20,9 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let name = name_in_arn(text);
     let request = json!({ "focus": name.unwrap_or(text), "allow_stale": true });
     let (found, remotes, schedules) = join3(
-        view.ask::<Neighborhood>("topology/search", request),
-        view.ask::<RemoteList>("remotes/list", json!({ "text": text, "allow_stale": true })),
-        view.ask_slow::<ScheduleList>("schedules/search", json!({ "text": text })),
+        view.fetch::<Neighborhood>("topology/search", request),
+        view.fetch::<RemoteList>("remotes/list", json!({ "text": text, "allow_stale": true })),
+        view.fetch_slow::<ScheduleList>("schedules/search", json!({ "text": text })),
     )
     .await;
     let has_more_schedules = schedules.as_ref().is_ok_and(|list| list.after.is_some());

@@ -25,8 +25,9 @@ const RECORDS: u64 = 25;
 const RECORD_CHARS_MAX: usize = 4_000;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
-    let asked = view.ask::<StreamList>("streams/list", json!({ "after": view.query.get("after") }));
-    let streams = asked.await?;
+    let pending =
+        view.fetch::<StreamList>("streams/list", json!({ "after": view.query.get("after") }));
+    let streams = pending.await?;
     let body = html! {
         (header::list(view, "streams", "Streams", "Create stream"))
         @if streams.streams.is_empty() {
@@ -61,9 +62,9 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let show = view.or_before(
         name,
-        view.ask::<StreamDetails>("streams/show", json!({ "name": name })),
+        view.fetch::<StreamDetails>("streams/show", json!({ "name": name })),
     );
-    let list = view.ask::<ConsumerList>("streams/consumers", json!({ "name": name }));
+    let list = view.fetch::<ConsumerList>("streams/consumers", json!({ "name": name }));
     let (stream, list) = futures::join!(show, list);
     let stream = stream?;
     let shards: Vec<String> = stream

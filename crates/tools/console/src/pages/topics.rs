@@ -16,8 +16,10 @@ use crate::{chart, words};
 const RESPONSE_CHARS_MAX: usize = 2_000;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
-    let asked = view.ask::<TopicList>("topics/list", json!({ "after": view.query.get("after") }));
-    let (topics, failing) = futures::join!(asked, view.ask::<Failing>("topics/failing", json!({})));
+    let pending =
+        view.fetch::<TopicList>("topics/list", json!({ "after": view.query.get("after") }));
+    let (topics, failing) =
+        futures::join!(pending, view.fetch::<Failing>("topics/failing", json!({})));
     let topics = topics?;
     let fails = |name: &str| {
         let failing = failing.as_ref().ok();
@@ -76,7 +78,7 @@ pub(crate) fn later(view: &View<'_>, path: &[&str], after: Option<&str>) -> Mark
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let question = json!({ "name": name, "after": view.query.get("after") });
     let topic = view
-        .or_before(name, view.ask::<TopicDetails>("topics/show", question))
+        .or_before(name, view.fetch::<TopicDetails>("topics/show", question))
         .await?;
     let sample = view.query.get("message").is_some() || view.query.get("attributes").is_some();
     let tried = if sample {
@@ -178,7 +180,7 @@ async fn tried(view: &View<'_>, name: &str) -> Result<FilterTest, PageError> {
         "policy": view.query.get("policy"),
         "policy_scope": view.query.get("scope"),
     });
-    view.ask("topics/try", question).await
+    view.fetch("topics/try", question).await
 }
 
 fn sample_form(

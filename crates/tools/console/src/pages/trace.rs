@@ -39,7 +39,7 @@ pub(crate) fn list_button(view: &View<'_>, arn: &str) -> Markup {
 
 /// The last handler error of a message, if it was traced.
 pub(crate) async fn last_error(view: &View<'_>, id: &str) -> Option<String> {
-    let trace: Trace = view.ask("trace/show", json!({ "id": id })).await.ok()?;
+    let trace: Trace = view.fetch("trace/show", json!({ "id": id })).await.ok()?;
     let start = trace.steps.iter().position(|step| step.id == id)?;
     let depth = trace.steps[start].depth;
     let branch = trace
@@ -61,7 +61,7 @@ pub(crate) async fn page(view: &View<'_>, input: Option<&str>) -> Result<Page, P
     let id = input.filter(|text| !is_address(text) && view.query.get("resource").is_none());
     let mut trace = match id {
         Some(id) => Some(
-            view.ask_slow::<Trace>("trace/show", json!({ "id": id }))
+            view.fetch_slow::<Trace>("trace/show", json!({ "id": id }))
                 .await?,
         ),
         None => None,
@@ -69,7 +69,7 @@ pub(crate) async fn page(view: &View<'_>, input: Option<&str>) -> Result<Page, P
     let mut content = None;
     if trace.as_ref().is_none_or(|trace| trace.steps.is_empty()) {
         let request = json!({ "resource": input, "failed_only": failed_only, "count": PAGE_SIZE });
-        let found = view.ask_slow::<TraceList>("trace/recent", request).await;
+        let found = view.fetch_slow::<TraceList>("trace/recent", request).await;
         trace.take_if(|_| found.as_ref().is_ok_and(|found| !found.traces.is_empty()));
         content = Some(html! {
             @if trace.is_none() { (list(view, input, failed_only, found)) }
@@ -184,7 +184,7 @@ async fn sampling(view: &View<'_>) -> Markup {
         })
     };
     let content = view
-        .ask::<Sampling>("trace/list", json!({}))
+        .fetch::<Sampling>("trace/list", json!({}))
         .await
         .map(|sampling| {
             let account = [

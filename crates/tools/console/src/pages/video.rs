@@ -24,8 +24,9 @@ const CLIP_MS: u64 = 60_000;
 const SESSION_SECS: u64 = 43_200;
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
-    let asked = view.ask::<VideoList>("video/list", json!({ "after": view.query.get("after") }));
-    let streams = asked.await?;
+    let pending =
+        view.fetch::<VideoList>("video/list", json!({ "after": view.query.get("after") }));
+    let streams = pending.await?;
     let at_ms = streams.origin.at_ms;
     let body = html! {
         h1 { "Video" }
@@ -126,7 +127,7 @@ fn wanted(view: &View<'_>) -> Option<u64> {
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {
     let VideoDetails { stream, at_ms } = view
-        .ask::<VideoDetails>("video/show", json!({ "name": name }))
+        .fetch::<VideoDetails>("video/show", json!({ "name": name }))
         .await?;
     let mut wanted = wanted(view);
     let span = stream.span_ms();

@@ -20,7 +20,7 @@ use crate::words;
 
 pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     let focus = view.query.get("focus").unwrap_or_default();
-    let request = view.ask::<Neighborhood>(
+    let request = view.fetch::<Neighborhood>(
         "topology/graph",
         json!({ "focus": focus, "allow_stale": true }),
     );
@@ -155,7 +155,7 @@ pub(crate) async fn callers(view: &View<'_>, function: &str) -> Markup {
         region.partition()
     );
     let response = view
-        .ask::<Neighborhood>(
+        .fetch::<Neighborhood>(
             "topology/graph",
             json!({ "focus": arn, "allow_stale": true }),
         )
@@ -175,7 +175,7 @@ pub(crate) async fn callers(view: &View<'_>, function: &str) -> Markup {
 /// Notices for the firing alarms on a resource's metrics.
 pub(crate) async fn alarms(view: &View<'_>, arn: &str) -> Markup {
     let response = view
-        .ask::<Neighborhood>(
+        .fetch::<Neighborhood>(
             "topology/graph",
             json!({ "focus": arn, "allow_stale": true }),
         )

@@ -171,7 +171,7 @@ impl Session {
         let url = self.http.address.join(&path, &[]);
         let closed = self
             .http
-            .ask(Method::DELETE, url, Body::None, CALL_MAX)
+            .request(Method::DELETE, url, Body::None, CALL_MAX)
             .await;
         closed.map(drop)
     }
@@ -248,7 +248,7 @@ impl Operation {
         let url = self.http.address.join(&self.path(&["close"]), &[]);
         let closed = self
             .http
-            .ask(Method::DELETE, url, Body::None, CALL_MAX)
+            .request(Method::DELETE, url, Body::None, CALL_MAX)
             .await;
         closed.map(drop)
     }

@@ -26,7 +26,7 @@ fn act() {
         Ok("refuse") => {
             let mut api = Api::connect();
             let error = json!({"errorType": "Runtime.ImportModuleError", "errorMessage": "no module named app"});
-            api.ask("POST", "init/error", error.to_string().as_bytes());
+            api.request("POST", "init/error", error.to_string().as_bytes());
             std::process::exit(1);
         }
         Ok("exit") => std::process::exit(3),
@@ -44,7 +44,7 @@ fn act() {
 fn work() {
     let mut api = Api::connect();
     loop {
-        let (head, event) = api.ask("GET", "invocation/next", b"");
+        let (head, event) = api.request("GET", "invocation/next", b"");
         let id = header(&head, "lambda-runtime-aws-request-id").to_owned();
         let event: Value = serde_json::from_slice(&event).unwrap();
         let text = event["text"].as_str().unwrap_or_default();
@@ -92,7 +92,7 @@ fn work() {
             }
             _ => {}
         }
-        let (said, _) = api.ask("POST", &format!("invocation/{id}/{kind}"), &response);
+        let (said, _) = api.request("POST", &format!("invocation/{id}/{kind}"), &response);
         let status = if event["do"] == "much" { "413" } else { "202" };
         assert!(said.starts_with(&format!("HTTP/1.1 {status} ")), "{said}");
         if event["do"] == "leave" {
@@ -114,7 +114,7 @@ impl Api {
     }
 
     /// Returns the response's head and body. Exits the process if the supervisor has disconnected.
-    fn ask(&mut self, method: &str, path: &str, body: &[u8]) -> (String, Vec<u8>) {
+    fn request(&mut self, method: &str, path: &str, body: &[u8]) -> (String, Vec<u8>) {
         let head = format!(
             "{method} /2018-06-01/runtime/{path} HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n",
             body.len()

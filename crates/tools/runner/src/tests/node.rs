@@ -156,8 +156,8 @@ async fn handle_request(request: Request<Incoming>, shared: &Shared) -> Response
         return next(&head.headers, &body, shared).await;
     }
     let said = String::from_utf8_lossy(&body);
-    let asked = format!("{} {path} {said}", head.method);
-    shared.requests.lock().unwrap().push(asked);
+    let request_line = format!("{} {path} {said}", head.method);
+    shared.requests.lock().unwrap().push(request_line);
     let response = json!({
         "arn": "arn:aws:lambda:us-east-1:000000000000:function:f",
         "timeout_secs": 3, "memory_mb": shared.memory_mb,

@@ -57,7 +57,7 @@ struct Entry {
     number: u64,
     begun: Instant,
     /// The other members have not all responded yet.
-    is_asking: bool,
+    is_unconfirmed: bool,
     /// Dropping it ends the subscription.
     ending: watch::Sender<()>,
 }
@@ -88,7 +88,7 @@ impl Subscriptions {
         let entry = Entry {
             number,
             begun: now,
-            is_asking: true,
+            is_unconfirmed: true,
             ending,
         };
         table.entries.insert(key, entry);
@@ -101,7 +101,7 @@ impl Subscriptions {
         let mut table = self.lock();
         let entry = table.entries.get_mut(key);
         let entry = entry.filter(|entry| entry.number == number);
-        entry.map(|entry| entry.is_asking = false).is_some()
+        entry.map(|entry| entry.is_unconfirmed = false).is_some()
     }
 
     /// Removes a registration because another member has a recent subscription.
@@ -119,7 +119,7 @@ impl Subscriptions {
         let Some(entry) = table.entries.get(key) else {
             return false;
         };
-        let yields = entry.is_asking && from < own;
+        let yields = entry.is_unconfirmed && from < own;
         if entry.is_young(Instant::now()) && !yields {
             return true;
         }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Ask, Changed, Claim, DeliveryRank, Got, Message, Settings, Turns, change, counts, ended,
-    expiry, next_change,
+    Changed, Claim, DeliveryRank, Got, Message, ReceiveRequest, Settings, Turns, change, counts,
+    ended, expiry, next_change,
 };
 
 /// Five minutes.
@@ -182,14 +182,14 @@ impl Fifo {
         Some(candidates.min_by_key(|(_, m)| rank(m))?.0)
     }
 
-    pub(crate) fn receive(&mut self, at: u64, ask: Ask) -> Got {
-        if let Some(got) = self.repeat(at, ask) {
+    pub(crate) fn receive(&mut self, at: u64, request: ReceiveRequest) -> Got {
+        if let Some(got) = self.repeat(at, request) {
             return got;
         }
-        let visibility_ms = ask.visibility_ms.unwrap_or(self.settings.visibility_ms);
+        let visibility_ms = request.visibility_ms.unwrap_or(self.settings.visibility_ms);
         let mut got = Got::default();
         let in_flight = self.messages.iter().filter(|m| m.claim.is_some()).count();
-        let max = ask
+        let max = request
             .max
             .min(self.settings.in_flight_max.saturating_sub(in_flight));
         let mut taken = Vec::new();
@@ -221,19 +221,20 @@ impl Fifo {
             m.claim = Some(Claim {
                 received_at: at,
                 visible_at,
-                attempt: ask.attempt,
+                attempt: request.attempt,
             });
             taken.push(m.position);
             got.claimed.push(m.clone());
         }
-        if ask.attempt != 0 && !got.claimed.is_empty() {
+        if request.attempt != 0 && !got.claimed.is_empty() {
             let what = got.claimed.iter().map(|m| (m.position, m.receive_count));
             let attempt = Attempt {
-                id: ask.attempt,
+                id: request.attempt,
                 first_at: at,
                 got: what.collect(),
             };
-            self.attempts.retain(|attempt| attempt.id != ask.attempt);
+            self.attempts
+                .retain(|attempt| attempt.id != request.attempt);
             self.attempts.push(attempt);
         }
         self.end_at_once(&got, visibility_ms);
@@ -241,25 +242,26 @@ impl Fifo {
     }
 
     /// Retries an attempt, if it is less than five minutes old and all its claims are unchanged.
-    fn repeat(&mut self, at: u64, ask: Ask) -> Option<Got> {
-        let same = |a: &&Attempt| a.id == ask.attempt && at < a.first_at + WINDOW_MS;
+    fn repeat(&mut self, at: u64, request: ReceiveRequest) -> Option<Got> {
+        let same = |a: &&Attempt| a.id == request.attempt && at < a.first_at + WINDOW_MS;
         let attempt = self
             .attempts
             .iter()
-            .filter(|_| ask.attempt != 0)
+            .filter(|_| request.attempt != 0)
             .find(same)?;
         let what = attempt.got.clone();
         let own = |&(position, generation): &(u64, u32)| {
             self.messages.iter().any(|m| {
                 m.position == position
                     && m.receive_count == generation
-                    && m.claim.is_some_and(|claim| claim.attempt == ask.attempt)
+                    && m.claim
+                        .is_some_and(|claim| claim.attempt == request.attempt)
             })
         };
         if !what.iter().all(own) {
             return None;
         }
-        let visibility_ms = ask.visibility_ms.unwrap_or(self.settings.visibility_ms);
+        let visibility_ms = request.visibility_ms.unwrap_or(self.settings.visibility_ms);
         let visible_at = at + visibility_ms;
         let mut got = Got::default();
         for (position, _) in what {
@@ -267,7 +269,7 @@ impl Fifo {
             m.claim = Some(Claim {
                 received_at: at,
                 visible_at,
-                attempt: ask.attempt,
+                attempt: request.attempt,
             });
             got.claimed.push(m.clone());
         }

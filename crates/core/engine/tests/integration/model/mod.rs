@@ -76,7 +76,7 @@ pub(crate) struct Claim {
 
 /// The parameters of a receive.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ask {
+pub(crate) struct ReceiveRequest {
     pub(crate) max: usize,
     pub(crate) visibility_ms: Option<u64>,
     /// 0: none.

@@ -1,7 +1,8 @@
 //! A standard queue as a list of messages.
 
 use super::{
-    Ask, Changed, Claim, Got, Message, Settings, Turns, change, counts, ended, expiry, next_change,
+    Changed, Claim, Got, Message, ReceiveRequest, Settings, Turns, change, counts, ended, expiry,
+    next_change,
 };
 
 /// A standard queue.
@@ -119,12 +120,12 @@ impl Standard {
         self.messages.iter().position(|m| m.position == position)
     }
 
-    pub(crate) fn receive(&mut self, at: u64, ask: Ask) -> Got {
+    pub(crate) fn receive(&mut self, at: u64, request: ReceiveRequest) -> Got {
         let mut got = Got::default();
-        let visibility_ms = ask.visibility_ms.unwrap_or(self.settings.visibility_ms);
+        let visibility_ms = request.visibility_ms.unwrap_or(self.settings.visibility_ms);
         // With a timeout of 0 a message is visible again, but not to this same receive.
         let mut at_once = Vec::new();
-        while got.claimed.len() < ask.max {
+        while got.claimed.len() < request.max {
             let in_flight = self.messages.iter().filter(|m| m.claim.is_some()).count();
             if in_flight + at_once.len() >= self.settings.in_flight_max {
                 got.over_limit = got.claimed.is_empty();

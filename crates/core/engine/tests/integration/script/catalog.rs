@@ -83,7 +83,7 @@ impl Script {
                 }
                 None => catalog::Kind::RemoveMember(proto::RemoveMember { node: id() }),
             },
-            _ => return self.ask_catalog(words),
+            _ => return self.query_catalog(words),
         };
         let command = proto::Catalog { kind: Some(kind) };
         let (outcome, effects) = self.apply(0, command::Kind::Catalog(Box::new(command)));
@@ -95,7 +95,7 @@ impl Script {
         lines
     }
 
-    fn ask_catalog(&mut self, words: &Words<'_>) -> Vec<String> {
+    fn query_catalog(&mut self, words: &Words<'_>) -> Vec<String> {
         let catalog: &Catalog = self
             .node(0)
             .partition

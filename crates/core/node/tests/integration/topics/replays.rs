@@ -154,9 +154,9 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
             }
         }));
     }
-    let asked = nodes[0].broker();
+    let observer = nodes[0].broker();
     loop {
-        let progress = asked.replay_progress(&topic, number, row.replay).await;
+        let progress = observer.replay_progress(&topic, number, row.replay).await;
         let progress = progress.expect("a leader");
         assert_eq!(
             (progress.status(), progress.live_from),

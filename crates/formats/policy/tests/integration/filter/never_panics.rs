@@ -9,7 +9,7 @@ use proptest::prelude::*;
 const SCOPES: [FilterScope; 2] = [FilterScope::MessageAttributes, FilterScope::MessageBody];
 
 /// Uses a text as a policy, as a body and as an attribute; and as an event pattern and an event.
-fn ask(text: &str) {
+fn exercise(text: &str) {
     let pattern = Pattern::parse(text);
     if let Ok(event) = serde_json::from_str(text) {
         let _ = pattern.map(|pattern| pattern.matches(&event, &Budget::unlimited()));
@@ -89,12 +89,12 @@ proptest! {
 
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        ask(&String::from_utf8_lossy(&bytes));
+        exercise(&String::from_utf8_lossy(&bytes));
     }
 
     #[test]
     fn random_policy_tokens_never_panic(text in pieces()) {
-        ask(&text);
+        exercise(&text);
     }
 
     /// Truncates a valid policy, or inserts text into it.
@@ -111,7 +111,7 @@ proptest! {
             at -= 1;
         }
         let (before, after) = text.split_at(at);
-        ask(&format!("{before}{piece}{}", if cut { "" } else { after }));
+        exercise(&format!("{before}{piece}{}", if cut { "" } else { after }));
     }
 }
 
@@ -121,11 +121,11 @@ fn deeply_nested_input_never_panics() {
         format!("{}{middle}{}", open.repeat(depth), close.repeat(depth))
     };
     for depth in [140, 151, 999, 1_001, 20_000] {
-        ask(&deep("[", "1", "]", depth));
-        ask(&deep("{\"a\":", "[1]", "}", depth));
-        ask(&deep("{\"a\":[", "1", "]}", depth));
-        ask(&deep("{\"$or\":[{\"a\":[1]},", "{\"b\":[1]}", "]}", depth));
-        ask(&deep("{\"$or\":[", "{\"b\":[1]}", "]}", depth));
+        exercise(&deep("[", "1", "]", depth));
+        exercise(&deep("{\"a\":", "[1]", "}", depth));
+        exercise(&deep("{\"a\":[", "1", "]}", depth));
+        exercise(&deep("{\"$or\":[{\"a\":[1]},", "{\"b\":[1]}", "]}", depth));
+        exercise(&deep("{\"$or\":[", "{\"b\":[1]}", "]}", depth));
     }
     let nested = deep("{\"a\":", "[1]", "}", 150);
     assert!(FilterPolicy::parse(&nested, FilterScope::MessageBody).is_ok());
@@ -137,14 +137,14 @@ fn deeply_nested_input_never_panics() {
 #[test]
 fn very_long_input_never_panics() {
     let number = "9".repeat(200_000);
-    ask(&number);
-    ask(&format!("{{\"a\":[{number}]}}"));
-    ask(&format!("{{\"a\":[{{\"numeric\":[\"=\",0.{number}]}}]}}"));
-    ask(&format!("{{\"a\":[{}1]}}", "1,".repeat(100_000)));
+    exercise(&number);
+    exercise(&format!("{{\"a\":[{number}]}}"));
+    exercise(&format!("{{\"a\":[{{\"numeric\":[\"=\",0.{number}]}}]}}"));
+    exercise(&format!("{{\"a\":[{}1]}}", "1,".repeat(100_000)));
     let keys: Vec<String> = (0..20_000).map(|key| format!("\"{key}\":[1]")).collect();
-    ask(&format!("{{{}}}", keys.join(",")));
+    exercise(&format!("{{{}}}", keys.join(",")));
     let objects = "{\"a\":[1]},".repeat(20_000);
-    ask(&format!("{{\"$or\":[{objects}{{\"a\":[1]}}]}}"));
+    exercise(&format!("{{\"$or\":[{objects}{{\"a\":[1]}}]}}"));
     // As a body: many elements, of which none has both keys.
     let mut index = FilterIndex::new();
     let policy = r#"{"a":{"x":["1"],"y":["1"],"z":["1"]}}"#;

@@ -185,16 +185,16 @@ proptest! {
         request in request(),
         at in any::<prop::sample::Index>(),
     ) {
-        asked(&String::from_utf8_lossy(&bytes), &request);
+        parse_and_evaluate(&String::from_utf8_lossy(&bytes), &request);
         let text = document(&[statement]);
         let (before, after) = text.split_at(at.index(text.len()));
-        asked(before, &request);
-        asked(&format!("{before}{}{after}", String::from_utf8_lossy(&bytes)), &request);
+        parse_and_evaluate(before, &request);
+        parse_and_evaluate(&format!("{before}{}{after}", String::from_utf8_lossy(&bytes)), &request);
     }
 }
 
 /// Parses any text, and evaluates it if it is a policy.
-fn asked(text: &str, request: &Value) {
+fn parse_and_evaluate(text: &str, request: &Value) {
     if Policy::parse(text).is_ok() {
         let _ = decided(text, request).to_string();
     }

@@ -466,8 +466,8 @@ fn repeated_create_compares_only_the_requested_attributes() {
         ),
     ]));
     let again = |pairs: &[(&str, &str)]| {
-        let asked = QueueAttributes::for_create(&map(pairs), false).unwrap();
-        asked.difference_from(&existing).map(str::to_owned)
+        let requested = QueueAttributes::for_create(&map(pairs), false).unwrap();
+        requested.difference_from(&existing).map(str::to_owned)
     };
     assert_eq!(again(&[]), None);
     assert_eq!(

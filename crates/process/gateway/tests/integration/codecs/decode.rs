@@ -256,9 +256,9 @@ fn missing_or_unknown_action_is_rejected() {
         &HeaderMap::new(),
         &"Action=ListQueues".into(),
     );
-    let nothing_asked = get.call.unwrap_err();
+    let no_accept = get.call.unwrap_err();
     assert_eq!(
-        (nothing_asked.query_code, nothing_asked.status),
+        (no_accept.query_code, no_accept.status),
         ("InvalidAction", 404)
     );
     let get = decode(

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use crate::codecs::support::{Call, decode};
 
-fn ask(action: Action, body: String) -> Result<Box<Request>, String> {
+fn parse_request(action: Action, body: String) -> Result<Box<Request>, String> {
     let mut headers = HeaderMap::new();
     let target = format!("DynamoDB_20120810.{}", action.name());
     headers.insert("x-amz-target", target.parse().unwrap());
@@ -177,7 +177,7 @@ proptest! {
 
     #[test]
     fn arbitrary_json_never_panics(action in prop::sample::select(Action::ALL.to_vec()), body in json()) {
-        if let Ok(request) = ask(action, body) {
+        if let Ok(request) = parse_request(action, body) {
             exercise(&request);
         }
     }
@@ -204,5 +204,5 @@ proptest! {
 fn deeply_nested_document_is_rejected() {
     let deep = format!("{}null{}", "{\"L\":[".repeat(50_000), "]}".repeat(50_000));
     let body = format!("{{\"TableName\":\"t\",\"Item\":{{\"a\":{deep}}}}}");
-    assert!(ask(Action::PutItem, body).is_err());
+    assert!(parse_request(Action::PutItem, body).is_err());
 }

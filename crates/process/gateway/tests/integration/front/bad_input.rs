@@ -143,8 +143,8 @@ async fn response_does_not_wait_for_an_incomplete_next_request() {
     // Some clients send a stray line break after the body.
     for rest in ["\r\n", &request[..20]] {
         let mut client = front.connect().await;
-        let asked = client.exchange(format!("{request}{rest}"));
-        let response = tokio::time::timeout(std::time::Duration::from_secs(10), asked).await;
+        let pending = client.exchange(format!("{request}{rest}"));
+        let response = tokio::time::timeout(std::time::Duration::from_secs(10), pending).await;
         assert_eq!(response.expect("a response").status, 503, "{rest:?}");
     }
 }

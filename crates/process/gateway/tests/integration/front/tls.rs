@@ -62,7 +62,7 @@ impl Secured {
 }
 
 /// Sends an invalid request by HTTP/2 over an open stream, and returns the body of the error response.
-async fn ask_by_http2(stream: TlsStream<TcpStream>) -> String {
+async fn request_over_http2(stream: TlsStream<TcpStream>) -> String {
     let (mut sender, connection) = hyper::client::conn::http2::handshake::<_, _, Full<Bytes>>(
         TokioExecutor::new(),
         TokioIo::new(stream),
@@ -93,7 +93,7 @@ async fn http_version_is_negotiated_by_alpn_or_detected() {
         assert_eq!(stream.get_ref().1.alpn_protocol(), agreed);
         // Older clients use HTTP/2 over TLS without ALPN.
         if agreed != Some(b"http/1.1") {
-            let said = ask_by_http2(stream).await;
+            let said = request_over_http2(stream).await;
             assert!(said.contains("UnknownOperationException"), "{said}");
         }
     }
@@ -123,8 +123,8 @@ async fn silent_clients_time_out_without_blocking_others() {
     for _ in 0..200 {
         silent.push(TcpStream::connect(secured.address).await.unwrap());
     }
-    let asked = async { ask_by_http2(secured.connect(&[b"h2"]).await.unwrap()).await };
-    let said = tokio::time::timeout(Duration::from_secs(5), asked).await;
+    let pending = async { request_over_http2(secured.connect(&[b"h2"]).await.unwrap()).await };
+    let said = tokio::time::timeout(Duration::from_secs(5), pending).await;
     assert!(said.unwrap().contains("UnknownOperationException"));
     // They are closed within the handshake timeout.
     for mut stream in silent {

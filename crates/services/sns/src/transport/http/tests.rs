@@ -369,7 +369,7 @@ async fn invalid_http_response_is_retried() {
 #[tokio::test]
 async fn credentials_are_sent_only_after_challenge() {
     let server = StandIn::plain(|seen| {
-        let asks = match &*seen.uri {
+        let challenge = match &*seen.uri {
             "/basic" => "Basic realm=\"x\"",
             _ => "Digest realm=\"x\", nonce=\"n\", qop=\"auth\"",
         };
@@ -379,7 +379,7 @@ async fn credentials_are_sent_only_after_challenge() {
         }
         Reply::Whole(
             401,
-            vec![("www-authenticate", asks.to_owned())],
+            vec![("www-authenticate", challenge.to_owned())],
             String::new(),
         )
     })

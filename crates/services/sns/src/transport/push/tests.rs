@@ -133,12 +133,12 @@ async fn fcm_uses_signed_jwt_and_v1_message_format() {
     );
     // Only one token was requested, though two messages waited for it.
     assert_eq!(tokens.seen().len(), 1);
-    let asked: Vec<(String, String)> = form_urlencoded::parse(&tokens.seen()[0].body)
+    let form: Vec<(String, String)> = form_urlencoded::parse(&tokens.seen()[0].body)
         .into_owned()
         .collect();
-    assert_eq!(asked[0].1, "urn:ietf:params:oauth:grant-type:jwt-bearer");
+    assert_eq!(form[0].1, "urn:ietf:params:oauth:grant-type:jwt-bearer");
     let (header, claims) = claims(
-        &asked[1].1,
+        &form[1].1,
         &RSA_PKCS1_2048_8192_SHA256,
         key.public().as_ref(),
     );

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use levada_engine::Arrival;
 use levada_replica::Group;
-use levada_router::{Duties, Router, Watcher};
+use levada_router::{Hooks, Router, Watcher};
 use levada_types::{PartitionId, QueueId};
 
 use crate::resources::dropped_records;
@@ -13,17 +13,17 @@ use crate::{peers, queues, resources, scrub, streams, tables, tiering};
 
 impl State {
     /// The request handlers, tasks and watcher that the router runs for the broker.
-    pub fn duties(self: &Arc<Self>) -> Duties {
-        let mut duties = Duties::default();
-        queues::add_duties(&mut duties, self);
-        streams::add_duties(&mut duties, self);
-        tables::add_duties(&mut duties, self);
-        tiering::add_duties(&mut duties, self);
-        scrub::add_duties(&mut duties, self);
-        peers::add_duties(&mut duties, self);
-        resources::add_duties(&mut duties, self);
-        duties.watchers.push(self.clone());
-        duties
+    pub fn hooks(self: &Arc<Self>) -> Hooks {
+        let mut hooks = Hooks::default();
+        queues::register_hooks(&mut hooks, self);
+        streams::register_hooks(&mut hooks, self);
+        tables::register_hooks(&mut hooks, self);
+        tiering::register_hooks(&mut hooks, self);
+        scrub::register_hooks(&mut hooks, self);
+        peers::register_hooks(&mut hooks, self);
+        resources::register_hooks(&mut hooks, self);
+        hooks.watchers.push(self.clone());
+        hooks
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use levada_router::proto::TimeZoneDatabase;
-use levada_router::{CatalogChange, DiskSpaceProbe, Duties, Router, Watcher, method};
+use levada_router::{CatalogChange, DiskSpaceProbe, Hooks, Router, Watcher, method};
 use levada_types::{NodeId, PartitionId};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -85,36 +85,36 @@ impl State {
     }
 
     /// The request handlers and the catalog watcher that every member runs.
-    pub fn duties(self: &Arc<Self>) -> Duties {
-        let mut duties = Duties::default();
-        duties.register_handler(method::REPORT, self, |router, state, request| async move {
+    pub fn hooks(self: &Arc<Self>) -> Hooks {
+        let mut hooks = Hooks::default();
+        hooks.register_handler(method::REPORT, self, |router, state, request| async move {
             report::handle_request(&Cluster { router, state }, request.body)
         });
-        duties.register_handler(method::RELEASE, self, |router, _, request| async move {
+        hooks.register_handler(method::RELEASE, self, |router, _, request| async move {
             local_replicas::handle_release(&router, request).await
         });
-        duties.register_handler(method::HAND_OVER, self, |router, _, request| async move {
+        hooks.register_handler(method::HAND_OVER, self, |router, _, request| async move {
             leader_transfer::handle_transfer_leader(&router, request).await
         });
-        duties.register_handler(method::BACKUP, self, |router, state, request| async move {
+        hooks.register_handler(method::BACKUP, self, |router, state, request| async move {
             backup::handle_request(&Cluster { router, state }, request).await
         });
-        duties.register_handler(
+        hooks.register_handler(
             method::INCREMENTAL_BACKUP,
             self,
             |router, state, request| async move {
                 incremental::handle_request(&Cluster { router, state }, request).await
             },
         );
-        duties.register_handler(
+        hooks.register_handler(
             method::BACKUP_CUT,
             self,
             |router, state, request| async move {
                 backup::handle_cut_request(&Cluster { router, state }, request).await
             },
         );
-        duties.watchers.push(self.clone());
-        duties
+        hooks.watchers.push(self.clone());
+        hooks
     }
 }
 

@@ -311,8 +311,8 @@ async fn open_node(
         space,
         options.repair.delay(),
     ));
-    let mut duties = broker.duties();
-    duties.extend(cluster.duties());
+    let mut hooks = broker.hooks();
+    hooks.extend(cluster.hooks());
     let router = Router::new(RouterComponents {
         node,
         members,
@@ -320,7 +320,7 @@ async fn open_node(
         records,
         catalog,
         stop: early.stop.clone(),
-        duties,
+        hooks,
     });
     if let Err(error) = open_replicas(&router, membership, is_new).await {
         router.replicas().shutdown().await;

@@ -29,7 +29,7 @@ impl Router {
             method::LEADERSHIP => {
                 leader_gossip::handle_leadership_request(self, peer_request.body).await
             }
-            other => match self.shared.duties.handlers.get(&other) {
+            other => match self.shared.hooks.handlers.get(&other) {
                 Some(handler) => handler(self.clone(), peer_request).await,
                 None => Err(malformed(format!("unknown RPC method: {other}"))),
             },

@@ -20,7 +20,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::catalog::LocalCatalog;
 use crate::dropped::DropCounters;
-use crate::duties::{Duties, Watcher};
+use crate::hooks::{Hooks, Watcher};
 use crate::loads::Loads;
 use crate::location::Location;
 use crate::members::Members;
@@ -66,7 +66,7 @@ pub struct RouterComponents {
     /// Cancels the node's tasks.
     pub stop: CancellationToken,
     /// The hooks that higher-level crates have registered.
-    pub duties: Duties,
+    pub hooks: Hooks,
 }
 
 /// The state that all clones of a router share.
@@ -100,7 +100,7 @@ pub(crate) struct Shared {
     /// Some partition has no local replica, or should not have one, so its leader must be discovered through
     /// [`crate::leader_gossip`].
     partial: watch::Sender<bool>,
-    pub(crate) duties: Duties,
+    pub(crate) hooks: Hooks,
 }
 
 impl Router {
@@ -129,7 +129,7 @@ impl Router {
             // when it has no value.
             leadership: watch::Sender::new(rand::random::<u64>() | 1),
             partial: watch::Sender::new(false),
-            duties: components.duties,
+            hooks: components.hooks,
         };
         Self {
             shared: Arc::new(shared),
@@ -395,11 +395,11 @@ impl Router {
 
     /// The tasks that higher-level crates run for each local replica.
     pub fn replica_tasks(&self) -> &[ReplicaTask] {
-        &self.shared.duties.replica_tasks
+        &self.shared.hooks.replica_tasks
     }
 
     pub(crate) fn watchers(&self) -> impl Iterator<Item = &dyn Watcher> {
-        self.shared.duties.watchers.iter().map(|watcher| &**watcher)
+        self.shared.hooks.watchers.iter().map(|watcher| &**watcher)
     }
 
     /// Submits a command to a partition. Returns its outcome, and the index that a replica must have applied to see its

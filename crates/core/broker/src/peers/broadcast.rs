@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_router::{Duties, Router};
+use levada_router::{Hooks, Router};
 use levada_rpc::{Class, Peer, RemoteError};
 use levada_types::NodeId;
 
@@ -25,9 +25,9 @@ impl Broker {
 }
 
 /// Registers the handlers of peers' broadcasts.
-pub(super) fn add_duties(duties: &mut Duties, listeners: &Listeners) {
+pub(super) fn register_hooks(hooks: &mut Hooks, listeners: &Listeners) {
     for (channel, listener) in Channel::ALL.iter().zip(&listeners.0) {
-        duties.register_handler(
+        hooks.register_handler(
             channel.method(),
             listener,
             |_, listener, request| async move {

@@ -6,15 +6,15 @@ mod queries;
 
 use std::sync::Arc;
 
-use levada_router::Duties;
+use levada_router::Hooks;
 
 use crate::state::State;
 
 pub(crate) use broadcast::reachable_peers;
 
 /// Registers the handlers of peer requests.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    owners::add_duties(duties, &state.homes);
-    queries::add_duties(duties, state);
-    broadcast::add_duties(duties, &state.listeners);
+pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
+    owners::register_hooks(hooks, &state.homes);
+    queries::register_hooks(hooks, state);
+    broadcast::register_hooks(hooks, &state.listeners);
 }

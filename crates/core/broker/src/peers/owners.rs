@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_engine::partition_of_group;
 use levada_router::method::{self, NOT_A_MEMBER, NOT_LEADER, malformed, not_leader};
-use levada_router::{Duties, RouteError};
+use levada_router::{Hooks, RouteError};
 use levada_rpc::{CallError, Class, RemoteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::Instant;
@@ -92,8 +92,8 @@ impl Broker {
 }
 
 /// Registers the handler of peers' calls to an owner.
-pub(super) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
-    duties.register_handler(method::HOME, homes, |router, homes, request| async move {
+pub(super) fn register_hooks(hooks: &mut Hooks, homes: &Arc<Homes>) {
+    hooks.register_handler(method::HOME, homes, |router, homes, request| async move {
         let mut body = request.body;
         if body.is_empty() {
             return Err(malformed(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_router::{Duties, method};
+use levada_router::{Hooks, method};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, boxed};
 
@@ -38,9 +38,9 @@ impl Broker {
 }
 
 /// Registers the handlers of peers' queries.
-pub(super) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
+pub(super) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
     for kind in QueryKind::ALL {
-        duties.register_handler(kind.method(), state, move |_, state, request| async move {
+        hooks.register_handler(kind.method(), state, move |_, state, request| async move {
             let response = state.query_handlers.call(kind, request.body);
             response.ok_or_else(|| RemoteError::new(method::UNREADABLE, kind.error_message()))
         });

@@ -19,7 +19,7 @@ mod wait_ready;
 
 use std::sync::Arc;
 
-use levada_router::{Duties, method};
+use levada_router::{Hooks, method};
 
 use crate::broker::Broker;
 use crate::state::State;
@@ -31,21 +31,21 @@ pub use peek::{
 };
 
 /// Registers the handlers of peer requests, and runs move tasks for each local replica.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.register_handler(method::COUNTS, state, |router, _, request| async move {
+pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
+    hooks.register_handler(method::COUNTS, state, |router, _, request| async move {
         counts::handle_request(&router, request).await
     });
-    duties.register_handler(method::AWAIT, state, |router, _, request| async move {
+    hooks.register_handler(method::AWAIT, state, |router, _, request| async move {
         remote_polls::handle_request(&router, request).await
     });
-    duties.register_handler(method::LOOK, state, |router, state, request| async move {
+    hooks.register_handler(method::LOOK, state, |router, state, request| async move {
         peek::handle_stats(&router, &state.queues, request).await
     });
-    duties.register_handler(method::PEEK, state, |router, _, request| async move {
+    hooks.register_handler(method::PEEK, state, |router, _, request| async move {
         peek::handle_peek(&router, request).await
     });
     let state = state.clone();
-    duties.replica_tasks.push(Box::new(move |router, group| {
+    hooks.replica_tasks.push(Box::new(move |router, group| {
         let broker = Broker::new(router, state.clone());
         Box::pin(move_tasks::run_moves(broker, group))
     }));

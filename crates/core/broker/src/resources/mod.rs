@@ -8,7 +8,7 @@ mod usage;
 
 use std::sync::Arc;
 
-use levada_router::Duties;
+use levada_router::Hooks;
 
 use crate::broker::Broker;
 use crate::state::State;
@@ -16,10 +16,10 @@ use crate::state::State;
 pub use policies::PolicyEdit;
 
 /// Registers the handler of usage requests, and runs the scale-out task for each local replica.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    usage::add_duties(duties, &state.usage);
+pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
+    usage::register_hooks(hooks, &state.usage);
     let state = state.clone();
-    duties.replica_tasks.push(Box::new(move |router, group| {
+    hooks.replica_tasks.push(Box::new(move |router, group| {
         Box::pin(scale_out::run(Broker::new(router, state.clone()), group))
     }));
 }

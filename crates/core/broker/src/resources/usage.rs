@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use levada_router::{Duties, method};
+use levada_router::{Hooks, method};
 use levada_rpc::Class;
 use levada_types::boxed;
 
@@ -59,8 +59,8 @@ impl Broker {
     }
 }
 
-pub(super) fn add_duties(duties: &mut Duties, usage: &Arc<LocalUsage>) {
-    duties.register_handler(method::STORED_BYTES, usage, |router, usage, _| async move {
+pub(super) fn register_hooks(hooks: &mut Hooks, usage: &Arc<LocalUsage>) {
+    hooks.register_handler(method::STORED_BYTES, usage, |router, usage, _| async move {
         let measured = usage.measure(&router).await.unwrap_or_default();
         let encoded = serde_json::to_vec(&measured);
         encoded.map(Bytes::from).map_err(method::malformed)

@@ -10,5 +10,5 @@ mod worker;
 
 pub use disk::scrub_disk;
 pub use options::{ScrubOptions, ScrubSchedule};
-pub(crate) use status::add_duties;
+pub(crate) use status::register_hooks;
 pub(crate) use worker::{Target, run};

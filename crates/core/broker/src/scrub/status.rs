@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use levada_admin_model::scrub::{NodeScrub, Scrub, ScrubFinding, Scrubber, StartScrub};
-use levada_router::{Duties, method, resource_name};
+use levada_router::{Hooks, method, resource_name};
 use levada_rpc::{CallError, Class, RemoteError};
 use levada_types::{NodeId, QueueId, boxed};
 
@@ -20,8 +20,8 @@ use crate::state::scrub::progress::Item;
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Registers the handler of peer requests.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.register_handler(method::SCRUB, state, |router, state, request| async move {
+pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
+    hooks.register_handler(method::SCRUB, state, |router, state, request| async move {
         let start = serde_json::from_slice(&request.body).map_err(method::malformed)?;
         let status = Broker::new(router, state).scrub(start);
         serde_json::to_vec(&status)

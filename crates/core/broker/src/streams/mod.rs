@@ -16,7 +16,7 @@ mod write;
 
 use std::sync::Arc;
 
-use levada_router::{Duties, method};
+use levada_router::{Hooks, method};
 
 use crate::state::State;
 
@@ -29,18 +29,18 @@ pub use watch::StreamWatch;
 pub use write::{Put, StreamRecord};
 
 /// Registers the handlers of peer requests.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.register_handler(
+pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
+    hooks.register_handler(
         method::READ_SHARD,
         state,
         |router, state, request| async move {
             read::handle_read(&router, &state.streams.read_budgets, request).await
         },
     );
-    duties.register_handler(method::SHARD_ENDS, state, |router, _, request| async move {
+    hooks.register_handler(method::SHARD_ENDS, state, |router, _, request| async move {
         read::handle_ends(&router, request).await
     });
-    duties.register_handler(
+    hooks.register_handler(
         method::SUBSCRIBE,
         state,
         |router, state, request| async move {

@@ -12,25 +12,25 @@ mod write;
 
 use std::sync::Arc;
 
-use levada_router::{Duties, method};
+use levada_router::{Hooks, method};
 
 use crate::state::State;
 
 pub use blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 
 /// Registers the handlers of peer requests.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
+pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
     for method in [
         method::LIST_BLOBS,
         method::READ_CHUNK,
         method::MEASURE_BLOBS,
     ] {
-        duties.register_handler(method, state, |router, _, request| async move {
+        hooks.register_handler(method, state, |router, _, request| async move {
             blob_rpc::handle_request(&router, request).await
         });
     }
     for method in [method::READ_ITEMS, method::QUERY_TABLE, method::TABLE_SIZE] {
-        duties.register_handler(method, state, |router, _, peer_request| async move {
+        hooks.register_handler(method, state, |router, _, peer_request| async move {
             read::handle_request(&router, peer_request).await
         });
     }

@@ -17,7 +17,7 @@ mod upload;
 
 use std::sync::Arc;
 
-use levada_router::{Duties, method};
+use levada_router::{Hooks, method};
 
 use crate::broker::Broker;
 use crate::state::State;
@@ -38,17 +38,17 @@ pub async fn run_tiering(broker: Broker) {
 }
 
 /// Registers the handlers of peer requests.
-pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<State>) {
-    duties.register_handler(method::TIER_LIMIT, state, |_, state, request| async move {
+pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
+    hooks.register_handler(method::TIER_LIMIT, state, |_, state, request| async move {
         limit::handle(&state.tiering, request)
     });
-    duties.register_handler(method::FIND_OBJECT, state, |router, _, request| {
+    hooks.register_handler(method::FIND_OBJECT, state, |router, _, request| {
         scrub::handle_find(router, request)
     });
-    duties.register_handler(method::REPAIR_OBJECT, state, |router, state, request| {
+    hooks.register_handler(method::REPAIR_OBJECT, state, |router, state, request| {
         reupload::handle(Broker::new(router, state), request)
     });
-    duties.register_handler(method::TIER_STATUS, state, |router, state, _| async move {
+    hooks.register_handler(method::TIER_STATUS, state, |router, state, _| async move {
         let status = Broker::new(router, state).tiering_status();
         serde_json::to_vec(&status)
             .map(Into::into)

@@ -66,7 +66,7 @@ pub struct CatalogChange {
 
 /// All hooks of one crate, or of a node.
 #[derive(Default)]
-pub struct Duties {
+pub struct Hooks {
     /// Request handlers by RPC method.
     pub handlers: BTreeMap<u32, RequestHandler>,
     /// Tasks that run for each local replica.
@@ -75,7 +75,7 @@ pub struct Duties {
     pub watchers: Vec<Arc<dyn Watcher>>,
 }
 
-impl Duties {
+impl Hooks {
     /// Registers the handler of an RPC method. `handler` receives the `state` of the registering crate.
     pub fn register_handler<S, F>(
         &mut self,

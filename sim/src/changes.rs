@@ -23,7 +23,7 @@ const PAUSE_MS: RangeInclusive<u64> = 500..=8_000;
 /// The delay between two attempts of an operation.
 const AGAIN: Duration = Duration::from_millis(300);
 /// How often to check whether a membership change has finished, in milliseconds.
-const LOOK_EVERY_MS: u64 = 50;
+const POLL_INTERVAL_MS: u64 = 50;
 
 /// The progress of the current operation.
 enum State {
@@ -102,14 +102,14 @@ impl Changes {
                 }
             }
             State::Joins => {
-                if now_ms.is_multiple_of(LOOK_EVERY_MS) && world.ready().is_ok() {
+                if now_ms.is_multiple_of(POLL_INTERVAL_MS) && world.ready().is_ok() {
                     event!(world.trace, "the operator sees that the newcomer is ready");
                     self.rest(now_ms);
                 }
             }
             // The machine has left, or was wiped in the meantime and has rejoined.
             State::Leaves => {
-                let is_over = now_ms.is_multiple_of(LOOK_EVERY_MS)
+                let is_over = now_ms.is_multiple_of(POLL_INTERVAL_MS)
                     && world.ready().is_ok()
                     && !world.is_changing();
                 if is_over {

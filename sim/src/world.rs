@@ -33,8 +33,8 @@ const PARTITIONS: u32 = 3;
 /// The number of partitions in workloads with services, whose runs are longer.
 const SERVICE_PARTITIONS: u32 = 2;
 /// The interval between samples of the replicas, in milliseconds.
-const LOOK_EVERY_MS: u64 = 20;
-const SERVICE_LOOK_EVERY_MS: u64 = 200;
+const POLL_INTERVAL_MS: u64 = 20;
+const SERVICE_POLL_INTERVAL_MS: u64 = 200;
 /// A replica's state is hashed only at applied indexes that are multiples of this.
 const HASH_EVERY: u64 = 4;
 
@@ -270,12 +270,12 @@ impl World {
             self.see(&Event::Left { machine })?;
         }
         let interval_ms = if self.destinations.is_some() {
-            SERVICE_LOOK_EVERY_MS
+            SERVICE_POLL_INTERVAL_MS
         } else {
-            LOOK_EVERY_MS
+            POLL_INTERVAL_MS
         };
         if self.now_ms.is_multiple_of(interval_ms) {
-            self.look(HASH_EVERY)?;
+            self.inspect_replicas(HASH_EVERY)?;
             self.step_tiering()?;
             let fences = self.machines.iter().try_for_each(Machine::check_fence);
             self.require("only a node that has lost writes is fenced", fences)?;
@@ -310,7 +310,7 @@ impl World {
     }
 
     /// Samples every replica. Its state is hashed if its applied index is a multiple of `hash_interval`.
-    fn look(&mut self, hash_every: u64) -> Result<(), Failure> {
+    fn inspect_replicas(&mut self, hash_every: u64) -> Result<(), Failure> {
         let mut seen = Vec::new();
         for (id, machine) in self.machines.iter().enumerate() {
             let Some(node) = machine.slot().and_then(|slot| slot.node()) else {
@@ -363,7 +363,7 @@ impl World {
     }
 
     /// Reports the contents of each replica of the lease table to the invariants.
-    fn look_at_leases(&mut self) -> Result<(), Failure> {
+    fn inspect_leases(&mut self) -> Result<(), Failure> {
         let mut seen = Vec::new();
         for &machine in &self.members {
             let slot = self.machines[machine].slot();
@@ -394,8 +394,8 @@ impl World {
 
     /// Runs the final check of every invariant.
     pub(crate) fn end(&mut self) -> Result<(), Failure> {
-        self.look(1)?;
-        self.look_at_leases()?;
+        self.inspect_replicas(1)?;
+        self.inspect_leases()?;
         self.judge(|invariant| invariant.end())?;
         event!(self.trace, "the end");
         Ok(())

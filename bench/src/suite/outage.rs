@@ -109,7 +109,7 @@ impl Samples {
         }
     }
 
-    fn look(&mut self, node: &Server, waiting: usize) {
+    fn sample(&mut self, node: &Server, waiting: usize) {
         if self.begun.elapsed() < self.due {
             return;
         }
@@ -173,7 +173,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
     while samples.begun.elapsed() < time {
         ticks.tick().await;
         count = put(&mut connection, &node.http, count).await?;
-        samples.look(&node, count - objects.count());
+        samples.sample(&node, count - objects.count());
     }
     let percent = samples.percent(&node);
     let waited = count - objects.count();

@@ -19,13 +19,13 @@ const THINKING_MS_MAX: u64 = 60;
 const FORGOTTEN_PER_MILLE: u64 = 150;
 const PUT_BACK_PER_MILLE: u64 = 100;
 /// How often to check whether draining has started.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs forever.
 pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut random: Random) {
     loop {
         if !plan.drunk && !shared.drains() {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
         let deliveries = receive(&shared, plan, &queue, &mut random).await;

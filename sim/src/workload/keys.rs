@@ -135,6 +135,6 @@ async fn is_let_in(identity: Arc<Identity>, key: String) -> Option<bool> {
     if identity.known(&key, None, now_ms).is_some() {
         return Some(true);
     }
-    let found = identity.look_up(&key, None, now_ms).await.ok()?;
+    let found = identity.lookup(&key, None, now_ms).await.ok()?;
     Some(found.is_some())
 }

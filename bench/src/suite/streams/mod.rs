@@ -15,7 +15,7 @@ use crate::http::{self, Api};
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The interval between status checks of a new stream or consumer.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The maximum page size of ListShards.
 const LISTED_MAX: usize = 1_000;
@@ -72,7 +72,7 @@ async fn active(
         if started.elapsed() > ACTIVE_TIMEOUT {
             return Err(format!("{action} still returns {described}"));
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

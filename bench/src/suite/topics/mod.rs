@@ -22,7 +22,7 @@ const MAKERS: usize = 64;
 const ARRIVE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The interval between checks of the delivered messages.
-const LOOK_PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Creates a topic.
 pub(crate) async fn create(endpoint: &str, topic: &str) -> Result<(), String> {
@@ -130,7 +130,7 @@ async fn arrive(node: &Server, queues: &[String], wanted: u64) -> Result<(), Str
         if began.elapsed() > ARRIVE_TIMEOUT {
             return Err(format!("{there} of {wanted} deliveries arrived"));
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -33,7 +33,7 @@ const RESOURCES: &str = "resources";
 const UNSETTLED_MAX: Duration = Duration::from_secs(3);
 /// The same limit while every member is up. Replica health is gossiped once a second, so it is stale just after a start.
 const UNSETTLED_ALL_UP_MAX: Duration = Duration::from_secs(10);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What is looked at; without any of it the node at the default endpoint.
 #[derive(Args)]
@@ -150,7 +150,7 @@ async fn check_cluster_health(node: &NodeArgs) -> Vec<Finding> {
     let responses = loop {
         match documents().await {
             Ok((status, Ok(report), _)) if began.elapsed() < wait_limit(&status, &report) => {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             responses => break responses,
         }

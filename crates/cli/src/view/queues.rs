@@ -479,22 +479,22 @@ q      0        0          0        -       2.3   1234   -                  -
 
     #[test]
     fn rates_are_computed_from_two_samples() {
-        let look = |taken: u64, waiting: u64| Counts {
+        let sample = |taken: u64, waiting: u64| Counts {
             accepted: Some(taken),
             waiting: Some(waiting),
             in_flight: Some(2),
             delayed: Some(1),
             oldest_age_ms: None,
         };
-        assert_eq!(rates_between(&look(10, 5), &look(14, 6)), Some((4, 3)));
-        assert_eq!(rates_between(&look(10, 5), &look(10, 5)), Some((0, 0)));
+        assert_eq!(rates_between(&sample(10, 5), &sample(14, 6)), Some((4, 3)));
+        assert_eq!(rates_between(&sample(10, 5), &sample(10, 5)), Some((0, 0)));
         assert_eq!(
-            rates_between(&look(10, 5), &look(3, 0)),
+            rates_between(&sample(10, 5), &sample(3, 0)),
             None,
             "made anew meanwhile"
         );
         let unknown = Counts::default();
-        assert_eq!(rates_between(&look(10, 5), &unknown), None);
+        assert_eq!(rates_between(&sample(10, 5), &unknown), None);
     }
 
     #[test]

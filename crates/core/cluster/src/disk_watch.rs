@@ -71,7 +71,7 @@ pub async fn watch_disk(router: Router, log: Arc<LogStore>) {
         let (was_stalled, is_stalled) = (router.is_disk_stalled(), health == DiskHealth::Stalled);
         router.members().set_disk(router.node(), health);
         if is_stalled != was_stalled {
-            router.look_for_gaps();
+            router.refresh_gossip_need();
             for route in router.routes() {
                 route.set_stalled(is_stalled);
             }

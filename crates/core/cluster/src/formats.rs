@@ -23,14 +23,14 @@ const ROLLBACK_WINDOW: Duration = Duration::from_secs(3_600);
 /// Interval at which the members are queried for the formats that they support.
 const QUERY_INTERVAL: Duration = Duration::from_secs(30);
 /// How often a leader checks whether the catalog has a newer format than its partitions.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the process ends.
 pub async fn upgrade_formats(cluster: Cluster) {
     let router = cluster.router.clone();
     let (mut known_since, mut queried_at) = (None, None::<Instant>);
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         let catalog = router.catalog().group();
         // Revoking access keys is more urgent than the option to roll back.
         let is_frozen = catalog.read(|partition| partition.is_catalog_frozen());

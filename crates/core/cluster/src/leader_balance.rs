@@ -12,7 +12,7 @@ use levada_types::{NodeId, PartitionId};
 use crate::leader_transfer;
 
 /// Interval between two checks.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A preferred leader regains its partitions after it has been up for this many checks.
 const ROUNDS_BEFORE_HANDING_BACK: u32 = 3;
 /// A new leader retains a partition for at least this many checks.
@@ -25,7 +25,7 @@ pub async fn balance_leaders(router: Router) {
     let mut rounds_up: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut checks_as_leader: BTreeMap<PartitionId, u32> = BTreeMap::new();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         for node in router
             .members()
             .all()

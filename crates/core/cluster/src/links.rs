@@ -18,7 +18,7 @@ use crate::bootstrap::Bootstrap;
 const ELECTION_ATTEMPTS_MAX: usize = 12;
 const ELECTION_PAUSE: Duration = Duration::from_millis(100);
 /// Interval at which to check whether the Raft groups have removed a former member.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Watches the connection to every member, and stores the member list when it changes.
 pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
@@ -63,7 +63,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
         if let Err(error) = stored {
             tracing::error!(error, "failed to save the member list");
         }
-        router.look_at_health();
+        router.recheck_health();
         if watched
             .keys()
             .all(|address| members.values().any(|at| at == address))
@@ -71,7 +71,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
             members_changed.notified().await;
         } else {
             // After the timeout, check again whether the groups have removed the former members.
-            let _ = tokio::time::timeout(LOOK_EVERY, members_changed.notified()).await;
+            let _ = tokio::time::timeout(CHECK_INTERVAL, members_changed.notified()).await;
         }
     }
 }
@@ -102,7 +102,7 @@ async fn watch_peer(router: Router, address: String) {
                 PeerState::Connecting | PeerState::Unreachable => {}
             }
         }
-        router.look_at_health();
+        router.recheck_health();
         let missing = matches!(now, PeerState::Refused | PeerState::Silent);
         attempts = if missing { attempts + 1 } else { 0 };
         let changed = if missing && attempts < ELECTION_ATTEMPTS_MAX {

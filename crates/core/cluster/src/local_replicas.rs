@@ -22,7 +22,7 @@ use crate::Cluster;
 use crate::group_members::follow_catalog;
 
 /// Interval at which the leader is queried whether a replica may be deleted.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of that request.
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -73,7 +73,7 @@ pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Grou
 async fn serve_when_current(router: Router, route: Arc<Route>, group: Arc<Group>) {
     while !group.status().voters.contains(&router.node()) || router.catch_up(&group).await.is_err()
     {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
     route.set_catching_up(false);
     // Long polls that waited at the leader must check the local replica once.
@@ -89,7 +89,7 @@ pub async fn reconcile_replicas(cluster: Cluster) {
             changed.await;
         } else {
             // After the timeout, the remaining work is retried.
-            let _ = tokio::time::timeout(LOOK_EVERY, changed).await;
+            let _ = tokio::time::timeout(CHECK_INTERVAL, changed).await;
         }
     }
 }
@@ -113,7 +113,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
         // `node.json` includes the number of partitions, so it must be stored again.
         cluster.state.members_changed.notify_one();
     }
-    router.look_for_gaps();
+    router.refresh_gossip_need();
     let mut settled = true;
     for route in router.routes() {
         let partition = route.partition();
@@ -124,7 +124,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
             _ => true,
         };
     }
-    router.look_for_gaps();
+    router.refresh_gossip_need();
     settled
 }
 

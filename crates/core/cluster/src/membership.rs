@@ -19,7 +19,7 @@ use crate::report::{self, ClusterReport};
 use crate::{Cluster, replica_placement};
 
 /// Interval between two iterations.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The members' loads are compared after this many iterations, which is every ten seconds.
 const ROUNDS_PER_LOAD_CHECK: u32 = 40;
@@ -33,7 +33,7 @@ pub async fn see_changes_through(cluster: Cluster) {
     // While idle: some replicas should move, but cannot for now.
     let mut is_blocked = false;
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         if router.catalog().group().leader() != Some(router.node()) {
             continue;
         }

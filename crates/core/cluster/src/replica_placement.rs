@@ -49,7 +49,7 @@ fn leader_swap(router: &Router, watch: &mut Watch) -> Option<(RowVersions, Vec<P
         loads: &rows.keys().map(|p| (*p, router.loads().of(*p))).collect(),
         may_lead: &may_lead,
     };
-    let Exchange { busy, quiet } = watch.look(&work)?;
+    let Exchange { busy, quiet } = watch.check(&work)?;
     let mut changed = [rows.get(&busy)?.clone(), rows.get(&quiet)?.clone()];
     let (leader, other) = (changed[0].leader, changed[1].leader);
     changed[0].leader = other;

@@ -423,7 +423,7 @@ pub struct TablePage {
     #[prost(uint64, tag = "2")]
     pub found: u64,
     #[prost(uint64, tag = "3")]
-    pub looked_at: u64,
+    pub scanned: u64,
     /// the key of the last row if more rows may follow; empty at the end
     #[prost(bytes = "bytes", tag = "4")]
     pub last: ::prost::bytes::Bytes,

@@ -59,7 +59,7 @@ impl ProposalDedup {
     }
 
     /// Looks up a proposal, and evicts the outcomes that its proposer has acknowledged.
-    pub(crate) fn look_up(
+    pub(crate) fn lookup(
         &mut self,
         at: Timestamp,
         origin: u64,
@@ -195,17 +195,17 @@ mod tests {
     fn reordered_proposals_are_each_applied_once() {
         let mut r = ProposalDedup::default();
         for sequence in [2, 1, 3] {
-            assert!(is_new(&r.look_up(t(1), 9, sequence, 0)));
+            assert!(is_new(&r.lookup(t(1), 9, sequence, 0)));
             r.remember(9, sequence, &[done()]);
         }
         for sequence in [1, 2, 3] {
-            let Seen::Before(outcomes) = r.look_up(t(2), 9, sequence, 0) else {
+            let Seen::Before(outcomes) = r.lookup(t(2), 9, sequence, 0) else {
                 panic!()
             };
             assert_eq!(outcomes, [done()]);
         }
-        assert!(is_new(&r.look_up(t(3), 9, 4, 2)));
-        let Seen::Before(outcomes) = r.look_up(t(3), 9, 2, 2) else {
+        assert!(is_new(&r.lookup(t(3), 9, 4, 2)));
+        let Seen::Before(outcomes) = r.lookup(t(3), 9, 2, 2) else {
             panic!()
         };
         assert!(outcomes.is_empty(), "already acknowledged");
@@ -214,11 +214,11 @@ mod tests {
     #[test]
     fn only_idle_proposers_are_evicted() {
         let mut r = ProposalDedup::default();
-        r.look_up(t(0), 1, 1, 0);
+        r.lookup(t(0), 1, 1, 0);
         r.remember(1, 1, &[done()]);
-        r.look_up(t(0), 2, 1, 0);
+        r.lookup(t(0), 2, 1, 0);
         r.remember(2, 1, &[done()]);
-        r.look_up(t(5), 2, 2, 0);
+        r.lookup(t(5), 2, 2, 0);
         r.advance(t(IDLE_MS - 1));
         assert_eq!(r.lanes.len(), 2);
         r.advance(t(IDLE_MS));

@@ -290,12 +290,12 @@ impl Topic {
                 };
             }
             let through = c.through.min(end - 1);
-            let looked_at = replaying.next.max(self.archive_from)..=through;
+            let scanned = replaying.next.max(self.archive_from)..=through;
             for message in c.messages {
                 let Some(to) = message.destination else {
                     continue;
                 };
-                if looked_at.contains(&message.position) && self.log.is_live(message.position) {
+                if scanned.contains(&message.position) && self.log.is_live(message.position) {
                     let to = numbered(to, message.position);
                     send_out(&mut self.log, message.position, to, true, out);
                 }

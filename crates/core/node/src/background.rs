@@ -29,7 +29,7 @@ const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
 /// A partition with anything to replay is checkpointed this often, so that the log can be purged.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
 /// Interval at which to check whether checkpoints are due.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which to check which partitions' entries prevent the deletion of log files. At full load, the log starts
 /// a new file in this time, and after nine files it rewrites those entries.
 const RELEASE_EVERY: Duration = Duration::from_millis(250);
@@ -184,7 +184,7 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
 async fn checkpoint(router: Router) {
     let mut last = tokio::time::Instant::now();
     loop {
-        for _ in 0..LOOK_EVERY.as_millis() / RELEASE_EVERY.as_millis() {
+        for _ in 0..CHECK_INTERVAL.as_millis() / RELEASE_EVERY.as_millis() {
             tokio::time::sleep(RELEASE_EVERY).await;
             for group in router.replicas().take_checkpoint_wishes() {
                 report(&group, group.release_log().await);

@@ -59,7 +59,7 @@ async fn peek_reports_messages_of_a_lost_block_as_unreadable_and_returns_the_res
     let lost = lost.count();
     assert!((1..30).contains(&lost), "{lost}");
     assert_eq!(peek.messages[lost..], whole.messages[lost..]);
-    let holds = broker.look_at_queues(std::slice::from_ref(&queue)).await[&queue.id][0].stats;
+    let holds = broker.queue_stats(std::slice::from_ref(&queue)).await[&queue.id][0].stats;
     let holds = holds.unwrap();
     assert_eq!(
         (holds.counts.ready, holds.counts.in_flight, holds.taken),

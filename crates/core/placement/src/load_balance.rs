@@ -16,9 +16,9 @@ const BUSY_BYTES_MIN: u64 = 4 * 1024 * 1024;
 const BUSY_TIMES_MEAN: u64 = 2;
 /// Consecutive calls of [`LoadBalancer::check`] that must find the same node busy: one minute, at one call every ten
 /// seconds.
-const LOOKS_MIN: u32 = 6;
+const BUSY_CHECKS_MIN: u32 = 6;
 /// Calls of [`LoadBalancer::check`] that are skipped after a swap: five minutes.
-const LOOKS_AFTER: u32 = 30;
+const COOLDOWN_CHECKS: u32 = 30;
 
 /// The leaders, replica sets and write load of the partitions.
 pub struct Work<'a> {
@@ -45,13 +45,13 @@ pub struct Exchange {
 #[derive(Debug, Default)]
 pub struct Watch {
     busiest: Option<NodeId>,
-    looks: u32,
+    busy_checks: u32,
     pause: u32,
 }
 
 impl Watch {
     /// Checks the load once. Returns a swap if one is due.
-    pub fn look(&mut self, work: &Work<'_>) -> Option<Exchange> {
+    pub fn check(&mut self, work: &Work<'_>) -> Option<Exchange> {
         if self.pause > 0 {
             self.pause -= 1;
             return None;
@@ -59,15 +59,15 @@ impl Watch {
         let busiest = work.busiest();
         if busiest.is_none() || busiest != self.busiest {
             self.busiest = busiest;
-            self.looks = 0;
+            self.busy_checks = 0;
         }
-        self.looks += 1;
+        self.busy_checks += 1;
         let exchange = self
             .busiest
-            .filter(|_| self.looks >= LOOKS_MIN)
+            .filter(|_| self.busy_checks >= BUSY_CHECKS_MIN)
             .and_then(|node| work.exchange(node))?;
         *self = Self {
-            pause: LOOKS_AFTER,
+            pause: COOLDOWN_CHECKS,
             ..Self::default()
         };
         Some(exchange)
@@ -136,7 +136,7 @@ mod tests {
     const MIB: u64 = 1024 * 1024;
 
     /// Checks six partitions that are replicated on three nodes, with round-robin leaders.
-    fn look(watch: &mut Watch, loads: [u64; 6], may_lead: &[u64]) -> Option<Exchange> {
+    fn check(watch: &mut Watch, loads: [u64; 6], may_lead: &[u64]) -> Option<Exchange> {
         let nodes: BTreeSet<NodeId> = [1, 2, 3].map(NodeId).into();
         let partitions = || (1..=6).map(PartitionId);
         let work = Work {
@@ -147,7 +147,7 @@ mod tests {
             loads: &partitions().zip(loads.map(|mib| mib * MIB)).collect(),
             may_lead: &may_lead.iter().copied().map(NodeId).collect(),
         };
-        watch.look(&work)
+        watch.check(&work)
     }
 
     #[test]
@@ -155,26 +155,26 @@ mod tests {
         let mut watch = Watch::default();
         // Node 1 leads both busy partitions, 1 and 4.
         let busy = [9, 1, 0, 9, 1, 0];
-        for _ in 1..LOOKS_MIN {
-            assert_eq!(look(&mut watch, busy, &[1, 2, 3]), None);
+        for _ in 1..BUSY_CHECKS_MIN {
+            assert_eq!(check(&mut watch, busy, &[1, 2, 3]), None);
         }
-        let found = look(&mut watch, busy, &[1, 2, 3]);
+        let found = check(&mut watch, busy, &[1, 2, 3]);
         let expected = Exchange {
             busy: PartitionId(1),
             quiet: PartitionId(3),
         };
         assert_eq!(found, Some(expected));
-        for _ in 0..LOOKS_AFTER + LOOKS_MIN - 1 {
-            assert_eq!(look(&mut watch, busy, &[1, 2, 3]), None, "cooldown");
+        for _ in 0..COOLDOWN_CHECKS + BUSY_CHECKS_MIN - 1 {
+            assert_eq!(check(&mut watch, busy, &[1, 2, 3]), None, "cooldown");
         }
-        assert!(look(&mut watch, busy, &[1, 2, 3]).is_some());
+        assert!(check(&mut watch, busy, &[1, 2, 3]).is_some());
     }
 
     #[test]
     fn no_swap_for_low_even_indivisible_or_brief_load() {
         let never = |loads: [u64; 6]| {
             let mut watch = Watch::default();
-            (0..50).all(|_| look(&mut watch, loads, &[1, 2, 3]).is_none())
+            (0..50).all(|_| check(&mut watch, loads, &[1, 2, 3]).is_none())
         };
         assert!(never([0; 6]) && never([1, 0, 0, 1, 0, 0]), "low load");
         assert!(
@@ -192,19 +192,20 @@ mod tests {
             } else {
                 [9, 0, 0, 9, 0, 0]
             };
-            assert_eq!(look(&mut watch, loads, &[1, 2, 3]), None, "brief load");
+            assert_eq!(check(&mut watch, loads, &[1, 2, 3]), None, "brief load");
         }
     }
 
     #[test]
     fn ineligible_node_never_receives_a_swapped_partition() {
         let mut watch = Watch::default();
-        let found = (0..LOOKS_MIN).find_map(|_| look(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 2]));
+        let found =
+            (0..BUSY_CHECKS_MIN).find_map(|_| check(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 2]));
         assert_eq!(
             found, None,
             "neither of two nodes can exceed twice the mean"
         );
-        let found = (0..60).find_map(|_| look(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 3, 4]));
+        let found = (0..60).find_map(|_| check(&mut watch, [9, 0, 0, 9, 0, 0], &[1, 3, 4]));
         assert_eq!(found.map(|e| e.quiet), Some(PartitionId(3)));
     }
 }

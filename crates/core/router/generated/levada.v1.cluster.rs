@@ -500,17 +500,17 @@ pub struct BackupReply {
 }
 /// Requests the statistics of these queues from a partition's leader. The reply is in the same order.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LookRequest {
+pub struct QueueStatsRequest {
     #[prost(uint64, repeated, tag = "1")]
     pub queues: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LookReply {
+pub struct QueueStatsReply {
     #[prost(message, repeated, tag = "1")]
-    pub partitions: ::prost::alloc::vec::Vec<PartLook>,
+    pub partitions: ::prost::alloc::vec::Vec<QueuePartitionStats>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PartLook {
+pub struct QueuePartitionStats {
     #[prost(uint64, tag = "1")]
     pub ready: u64,
     #[prost(uint64, tag = "2")]

@@ -19,7 +19,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay between two attempts at the same leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// The longest wait for a leader before it is looked up again.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Router {
     /// Like [`Self::query_leader_bytes`], and decodes the response.
@@ -89,7 +89,7 @@ impl Router {
                 return Err(error);
             }
             let pause = if leader.is_none() {
-                LOOK_AGAIN
+                LEADER_WAIT_MAX
             } else {
                 RETRY_PAUSE
             };

@@ -32,7 +32,7 @@ pub const AWAIT: u32 = 76;
 /// A step of a backup.
 pub const BACKUP: u32 = 77;
 /// Returns the statistics of queue partitions.
-pub const LOOK: u32 = 78;
+pub const QUEUE_STATS: u32 = 78;
 /// Returns waiting messages without claiming them.
 pub const PEEK: u32 = 79;
 /// Returns records of a shard.

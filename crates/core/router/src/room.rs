@@ -20,7 +20,7 @@ pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 /// receives the send checks this: all members do similar work, so its disk is representative.
 const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// The interval at which free space is checked.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval below [`LOW_SPACE_BYTES`], which a replica that is catching up could use within a second.
 const LOW_SPACE_INTERVAL: Duration = Duration::from_millis(100);
 /// The portion of the reserve that only deletes, checkpoints and the catalog may use.
@@ -121,7 +121,7 @@ impl Router {
 pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe>) {
     let mut space = SpaceWatch::new(FREE_SPACE_RESERVE_BYTES);
     loop {
-        let mut interval = LOOK_EVERY;
+        let mut interval = CHECK_INTERVAL;
         match probe(&dir) {
             Ok(found) => {
                 let room = space.judge(found);

@@ -270,7 +270,7 @@ impl Router {
     }
 
     /// Checks every partition's health again: a member was added, was removed, or changed its state.
-    pub fn look_at_health(&self) {
+    pub fn recheck_health(&self) {
         for route in self.routes() {
             route.recheck.notify_one();
         }
@@ -313,7 +313,7 @@ impl Router {
     }
 
     /// Recomputes [`Self::needs_leader_gossip`].
-    pub fn look_for_gaps(&self) {
+    pub fn refresh_gossip_need(&self) {
         self.shared.partial.send_if_modified(|partial| {
             let was =
                 std::mem::replace(partial, !self.has_all_replicas() || self.is_disk_stalled());
@@ -450,13 +450,13 @@ impl Router {
     /// Runs a lookup in the local catalog. On a miss, catches up with the leader and tries once more.
     pub async fn find_in_catalog<T>(
         &self,
-        look: impl Fn() -> Option<T>,
+        find: impl Fn() -> Option<T>,
     ) -> Result<Option<T>, RouteError> {
-        if let Some(found) = look() {
+        if let Some(found) = find() {
             return Ok(Some(found));
         }
         self.catch_up_catalog().await?;
-        Ok(look())
+        Ok(find())
     }
 
     /// Waits until the local catalog has applied everything that was acknowledged before the call.

@@ -22,7 +22,7 @@ use crate::secrets::Marks;
 use crate::transaction::{Transaction, Values};
 
 /// The timeout for catching up with the catalog's leader, for example after an unknown access key.
-const LOOK_MAX: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a node confirms that its local catalog is current, and how long it trusts that catalog without a
 /// confirmation. After that, a key's permissions may have been revoked.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(5);
@@ -55,7 +55,7 @@ pub struct Identity {
     root: Option<(String, Arc<Principal>)>,
     cache: RwLock<Cache>,
     /// When the last successful catch-up with the leader started.
-    looked: Mutex<Option<Instant>>,
+    last_catch_up: Mutex<Option<Instant>>,
     lease: Lease,
 }
 
@@ -125,7 +125,7 @@ impl Identity {
             settled: SetOnce::new(),
             root: root.map(principal),
             cache: RwLock::default(),
-            looked: Mutex::default(),
+            last_catch_up: Mutex::default(),
             lease: Lease::new(),
         }
     }
@@ -136,13 +136,13 @@ impl Identity {
     /// # Errors
     /// The catalog is unavailable, so it is unknown whether the key exists and is still valid.
     #[boxed]
-    pub async fn look_up(
+    pub async fn lookup(
         &self,
         access_key: &str,
         token: Option<&str>,
         now_ms: u64,
     ) -> Result<Option<Arc<Principal>>, RouteError> {
-        self.look_at_leader().await?;
+        self.catch_up_coalesced().await?;
         Ok(self.known(access_key, token, now_ms))
     }
 
@@ -258,20 +258,20 @@ impl Identity {
 
     /// Brings the local catalog up to date with the leader. Concurrent callers share one request, however many unknown
     /// keys arrive.
-    async fn look_at_leader(&self) -> Result<(), RouteError> {
+    async fn catch_up_coalesced(&self) -> Result<(), RouteError> {
         let requested_at = Instant::now();
-        let look = async {
-            let mut looked = self.looked.lock().await;
-            if looked.is_some_and(|began| began > requested_at) {
+        let catch_up = async {
+            let mut last_catch_up = self.last_catch_up.lock().await;
+            if last_catch_up.is_some_and(|began| began > requested_at) {
                 return Ok(());
             }
             let began = Instant::now();
             self.broker.catch_up_catalog().await?;
-            *looked = Some(began);
+            *last_catch_up = Some(began);
             self.note_current(began);
             Ok(())
         };
-        let result = tokio::time::timeout(LOOK_MAX, look).await;
+        let result = tokio::time::timeout(CATCH_UP_TIMEOUT, catch_up).await;
         result.unwrap_or(Err(RouteError::Unavailable))
     }
 
@@ -294,7 +294,7 @@ impl Identity {
     /// A node that has been disconnected for a long time fails immediately, instead of making every request wait.
     #[boxed]
     async fn renew_lease(&self) -> bool {
-        self.is_current() && self.look_at_leader().await.is_ok()
+        self.is_current() && self.catch_up_coalesced().await.is_ok()
     }
 
     /// Waits until every node has this node's latest change or has lost its lease.

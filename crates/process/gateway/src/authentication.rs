@@ -118,7 +118,7 @@ pub(crate) async fn find_principal(
     let found = match identity.known(key, token, now_ms) {
         Some(known) => Some(known),
         None => {
-            let found = identity.look_up(key, token, now_ms).await;
+            let found = identity.lookup(key, token, now_ms).await;
             found.map_err(|_| AwsError::service_unavailable())?
         }
     };

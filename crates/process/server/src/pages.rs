@@ -183,12 +183,12 @@ impl Pages {
         ))
     }
 
-    fn with_node<T>(&self, look: impl FnOnce(&Node) -> T) -> Option<T> {
+    fn with_node<T>(&self, inspect: impl FnOnce(&Node) -> T) -> Option<T> {
         self.node
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .as_ref()
-            .map(look)
+            .map(inspect)
     }
 }
 

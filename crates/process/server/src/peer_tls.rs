@@ -85,7 +85,7 @@ impl PeerTlsFiles {
 
     /// Reloads the files periodically.
     pub(crate) async fn follow(self: Arc<Self>) -> Infallible {
-        tls::look_again("nodes", None, move || self.reload()).await
+        tls::reload_periodically("nodes", None, move || self.reload()).await
     }
 
     async fn dial(&self, address: &str) -> io::Result<Connection> {

@@ -34,7 +34,7 @@ static STARTED_AT_SECONDS: LazyLock<Option<f64>> = LazyLock::new(|| {
 
 impl Process {
     /// Reads the current metrics.
-    pub(crate) fn look() -> Self {
+    pub(crate) fn read() -> Self {
         Self {
             resident_bytes: fs::read_to_string("/proc/self/status")
                 .ok()

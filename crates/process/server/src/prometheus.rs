@@ -122,7 +122,7 @@ fn seconds(micros: u64) -> f64 {
 }
 
 fn write_process(page: &mut Page) {
-    let process = Process::look();
+    let process = Process::read();
     if let Some(bytes) = process.resident_bytes {
         page.single(
             "process_resident_memory_bytes",

@@ -19,7 +19,7 @@ use crate::config::Tls;
 use crate::{certs, files};
 
 /// How often the files are reloaded. Platforms renew a certificate days before the old one expires.
-const LOOK_PERIOD: Duration = Duration::from_secs(30);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 /// A self-signed certificate is valid for ten years, because it is never renewed.
 const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 86_400);
 
@@ -82,19 +82,19 @@ pub(crate) fn follow(
     let hangup = hangup.transpose()?;
     Ok(async move {
         match tls {
-            Some(tls) => look_again("clients", hangup, move || tls.reload()).await,
+            Some(tls) => reload_periodically("clients", hangup, move || tls.reload()).await,
             None => std::future::pending().await,
         }
     })
 }
 
 /// Reloads a certificate's files periodically. `recipients` identifies the certificate in the log.
-pub(crate) async fn look_again<E: Display + Send + 'static>(
+pub(crate) async fn reload_periodically<E: Display + Send + 'static>(
     whom: &str,
     mut hangup: Option<Signal>,
     reload: impl Fn() -> Result<bool, E> + Clone + Send + 'static,
 ) -> Infallible {
-    let mut ticks = tokio::time::interval(LOOK_PERIOD);
+    let mut ticks = tokio::time::interval(RELOAD_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     ticks.tick().await;
     let mut told = String::new();

@@ -23,7 +23,7 @@ use thiserror::Error;
 use crate::config::{self, Config};
 
 /// How often the members' host names are resolved.
-const MEMBERS_LOOK_EVERY: Duration = Duration::from_secs(10);
+const MEMBERS_RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why the outbound transports cannot be set up.
 #[derive(Debug, Error)]
@@ -113,7 +113,7 @@ impl Transports {
     pub(crate) async fn follow(&self, members: impl Fn() -> Vec<String>) -> Infallible {
         loop {
             self.guard.set_members(addresses_of(members()).await);
-            tokio::time::sleep(MEMBERS_LOOK_EVERY).await;
+            tokio::time::sleep(MEMBERS_RESOLVE_INTERVAL).await;
         }
     }
 

@@ -91,7 +91,7 @@ pub(crate) async fn put(
     records: Vec<Bytes>,
 ) -> Result<Ingested, PutError> {
     let broker = host.broker();
-    let row = StreamHeader::look_up(broker, key)
+    let row = StreamHeader::lookup(broker, key)
         .await?
         .ok_or(PutError::NotFound)?;
     if row.source.is_some() {

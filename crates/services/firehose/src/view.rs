@@ -31,7 +31,7 @@ pub async fn open(
     name: &str,
 ) -> Result<Option<Arc<Stream>>, Failure> {
     let key = StreamKey::new(caller.account, &caller.region, name);
-    let row = StreamHeader::look_up(host.broker(), &key).await?;
+    let row = StreamHeader::lookup(host.broker(), &key).await?;
     let request = AccessRequest {
         action: "firehose:GetRecords",
         resource: &key.arn(),

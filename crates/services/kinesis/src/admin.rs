@@ -55,9 +55,9 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
         .find_stream(scope.account, &scope.region, name)
         .await?;
     let stream = found.ok_or_else(|| scope.missing("stream", name))?;
-    let looked = scope.broker.look_at_shards(&stream).await;
+    let shard_ends = scope.broker.inspect_shards(&stream).await;
     let at_ms = scope.broker.now_ms();
-    let shards = looked.iter().map(|(row, ends)| model::Shard {
+    let shards = shard_ends.iter().map(|(row, ends)| model::Shard {
         shard: name_of(row.number),
         open: row.closed_at == 0,
         first_hash: hash_of(&row.first_hash).to_string(),

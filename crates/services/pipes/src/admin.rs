@@ -210,7 +210,7 @@ async fn backlogs(host: &Host, rows: &[PipeRow]) -> Vec<Option<Backlog>> {
     distinct.dedup_by_key(|queue| queue.id);
     let meter = LagMeter::new(host.broker());
     let (holds, streams) = join(
-        timeout(BACKLOG_TIMEOUT, host.broker().look_at_queues(&distinct)),
+        timeout(BACKLOG_TIMEOUT, host.broker().queue_stats(&distinct)),
         join_all(rows.iter().map(|row| of_stream(host, &meter, row))),
     )
     .await;

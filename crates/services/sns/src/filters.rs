@@ -289,10 +289,10 @@ impl<'a> Sample<'a> {
     pub(crate) fn rejection_by_draft(
         &self,
         policy: &str,
-        looks_at: &str,
+        policy_scope: &str,
         budget: &Budget,
     ) -> Result<Option<Mismatch>, FilterError> {
-        let policy = FilterPolicy::parse(policy, looks_at.parse().unwrap_or_default())?;
+        let policy = FilterPolicy::parse(policy, policy_scope.parse().unwrap_or_default())?;
         Ok(self.mismatch(&policy, budget))
     }
 

@@ -73,7 +73,7 @@ impl VerdictCache {
         let allows = (policy.is_none() && topic.account == queue.account)
             || topic_may_send(access, topic, queue);
         let depends_on_time =
-            policy.is_some_and(|policy| TIME_KEYS.iter().any(|key| policy.looks_at(key)));
+            policy.is_some_and(|policy| TIME_KEYS.iter().any(|key| policy.depends_on(key)));
         *cache = Some(CachedVerdict {
             queue: queue.id,
             version: queue.version,

@@ -71,7 +71,7 @@ async fn list(scope: &Scope, request: &Request) -> Value {
     let after = request.after.as_deref();
     let broker = &scope.broker;
     let queues = broker.queues(scope.account, &scope.region, prefix, after, PAGE);
-    let (found, holds) = look(scope, &queues).await;
+    let (found, holds) = collect_stats(scope, &queues).await;
     let last = queues.last().filter(|_| queues.len() == PAGE);
     let shown = queues
         .iter()
@@ -87,7 +87,7 @@ async fn list(scope: &Scope, request: &Request) -> Value {
 /// Describes one queue and its partitions.
 async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let queue = find(scope, name).await?;
-    let (found, holds) = look(scope, std::slice::from_ref(&queue)).await;
+    let (found, holds) = collect_stats(scope, std::slice::from_ref(&queue)).await;
     let partitions = holds.get(&queue.id).map_or(&[][..], Vec::as_slice);
     let sources = scope
         .broker
@@ -170,7 +170,7 @@ async fn find(scope: &Scope, name: &str) -> Result<Arc<Queue>, ViewError> {
 }
 
 /// Returns each queue's dead-letter queue, and the message counts of all these queues.
-async fn look(scope: &Scope, queues: &[Arc<Queue>]) -> (Vec<Option<DeadLetters>>, Holds) {
+async fn collect_stats(scope: &Scope, queues: &[Arc<Queue>]) -> (Vec<Option<DeadLetters>>, Holds) {
     let found: Vec<Option<DeadLetters>> = queues
         .iter()
         .map(|queue| scope.broker.dead_letters_of(queue))
@@ -183,7 +183,7 @@ async fn look(scope: &Scope, queues: &[Arc<Queue>]) -> (Vec<Option<DeadLetters>>
         .map(|queue| (queue.id, queue))
         .collect();
     let all: Vec<Arc<Queue>> = all.into_values().collect();
-    let holds = scope.broker.look_at_queues(&all).await;
+    let holds = scope.broker.queue_stats(&all).await;
     (found, holds)
 }
 

@@ -69,7 +69,7 @@ impl VideoStream {
 
     /// Like [`Self::find`], but catches up with the leader before it reports a missing stream.
     #[boxed]
-    pub(crate) async fn look_up(
+    pub(crate) async fn lookup(
         broker: &Broker,
         key: &StreamKey,
     ) -> Result<Option<Self>, RouteError> {

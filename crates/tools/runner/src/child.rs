@@ -191,7 +191,7 @@ impl Child {
             }
         }
         self.start_took = Some(self.started.elapsed());
-        self.memory.look_once();
+        self.memory.sample_once();
         self.memory.end();
         Ok(())
     }

@@ -57,9 +57,9 @@ pub(crate) const CHILD_END_MAX: Duration = Duration::from_secs(2);
 pub(crate) const LEAVE_MAX: Duration = Duration::from_secs(10);
 
 /// How often the memory of children is sampled.
-pub(crate) const MEMORY_LOOK_EVERY: Duration = Duration::from_millis(250);
+pub(crate) const MEMORY_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Sampling takes at most 1/N of the time, however many processes the machine has.
-pub(crate) const MEMORY_LOOK_SHARE: u32 = 50;
+pub(crate) const MEMORY_SAMPLE_TIME_DIVISOR: u32 = 50;
 
 /// The size of an invocation's log tail, which its caller can request.
 pub(crate) const LOG_TAIL_BYTES: usize = 4 * 1024;

@@ -10,7 +10,7 @@ use std::time::Instant;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::limits::{MEMORY_LOOK_EVERY, MEMORY_LOOK_SHARE};
+use crate::limits::{MEMORY_SAMPLE_INTERVAL, MEMORY_SAMPLE_TIME_DIVISOR};
 
 const MB: u64 = 1024 * 1024;
 
@@ -30,7 +30,7 @@ pub(crate) struct Watched {
 
 impl Watched {
     /// Samples only the child itself, in case its first invocations end before the next scan.
-    pub(crate) fn look_once(&self) {
+    pub(crate) fn sample_once(&self) {
         // In a sandbox, the runtime is a grandchild.
         let first_child = |pid: &i32| {
             fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"))
@@ -60,7 +60,7 @@ impl Watched {
         self.runs.store(false, Ordering::Relaxed);
     }
 
-    fn is_looked_at(&self) -> bool {
+    fn needs_sample(&self) -> bool {
         self.has_run.swap(false, Ordering::Relaxed) || self.runs.load(Ordering::Relaxed)
     }
 
@@ -106,15 +106,15 @@ impl Memory {
     }
 
     /// Samples all watched groups periodically.
-    pub(crate) async fn look(self: Arc<Self>) {
-        let mut pause = MEMORY_LOOK_EVERY;
+    pub(crate) async fn run_sampler(self: Arc<Self>) {
+        let mut pause = MEMORY_SAMPLE_INTERVAL;
         loop {
             sleep(pause).await;
             let began = Instant::now();
             let running: Vec<_> = {
                 let all = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
                 let alive = all.iter().filter_map(Weak::upgrade);
-                alive.filter(|one| one.is_looked_at()).collect()
+                alive.filter(|one| one.needs_sample()).collect()
             };
             if running.is_empty() {
                 continue;
@@ -124,7 +124,7 @@ impl Memory {
             for one in running {
                 one.seen(resident.get(&one.group).copied().unwrap_or_default());
             }
-            pause = MEMORY_LOOK_EVERY.max(began.elapsed() * MEMORY_LOOK_SHARE);
+            pause = MEMORY_SAMPLE_INTERVAL.max(began.elapsed() * MEMORY_SAMPLE_TIME_DIVISOR);
         }
     }
 }
@@ -189,7 +189,7 @@ mod tests {
         let small = memory.watch(group, 0);
         let idle = memory.watch(group, 0);
         small.begin();
-        let looking = tokio::spawn(Arc::clone(&memory).look());
+        let looking = tokio::spawn(Arc::clone(&memory).run_sampler());
         small.over().await;
         assert!(small.peak_mb() > 0);
         assert_eq!(idle.peak_mb(), 0);

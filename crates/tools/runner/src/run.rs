@@ -170,7 +170,7 @@ pub(crate) async fn supervise(
         let running = Arc::clone(&exchange).run(Arc::clone(&nodes), call);
         AbortOnDropHandle::new(tokio::spawn(running))
     });
-    let _looking = AbortOnDropHandle::new(tokio::spawn(memory.look()));
+    let _looking = AbortOnDropHandle::new(tokio::spawn(memory.run_sampler()));
     let (stop, stopped) = watch::channel(false);
     let has_started = Arc::new(AtomicBool::new(false));
     // Dropping the set aborts all slots and kills their children.

@@ -14,7 +14,7 @@ use crate::limits::STOP_MAX;
 use crate::say::{say, saying};
 
 /// How often a job's state is polled.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A job.
 pub(crate) struct Job {
@@ -55,7 +55,7 @@ impl Job {
     #[boxed(?Send)]
     pub(crate) async fn ended(&mut self) -> Result<(), SqlError> {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             match self.cluster.job(&self.id).await {
                 Ok(Some(job)) if job.state == JobState::Running => continue,
                 Ok(Some(job)) if matches!(job.state, JobState::Finished | JobState::Canceled) => {

@@ -70,7 +70,7 @@ impl<'a> Run<'a> {
 
     /// Samples the source streams while Flink starts, and reports missing ones before any statement runs.
     #[boxed(?Send)]
-    pub(crate) async fn look(&mut self, found: &[Statement<'_>]) -> Result<(), SqlError> {
+    pub(crate) async fn inspect(&mut self, found: &[Statement<'_>]) -> Result<(), SqlError> {
         self.references = References::load(self.query, self.broker, found).await?;
         let mut made = BTreeSet::new();
         for statement in found {

@@ -112,7 +112,7 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
 pub async fn declare(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<(), SqlError> {
     let found = statements(&query.text);
     let (mut run, checks) = checked_run(query, broker);
-    run.look(&found).await?;
+    run.inspect(&found).await?;
     for statement in &found {
         for named in names(statement.text) {
             let is_new = run.declared.insert(named.name.clone());
@@ -172,7 +172,7 @@ async fn execute(
     };
     let gateway = match &query.engine {
         Engine::Cluster(address) => {
-            run.look(&found).await?;
+            run.inspect(&found).await?;
             SqlGateway::new(address.clone())?
         }
         Engine::Here(installation) => {
@@ -187,9 +187,11 @@ async fn execute(
                 &query.access.variables(),
                 &query.access.trust_store,
             )?;
-            let (looked, local) =
-                tokio::join!(run.look(&found), saying("starting Flink", starting.ready()));
-            looked?;
+            let (inspected, local) = tokio::join!(
+                run.inspect(&found),
+                saying("starting Flink", starting.ready())
+            );
+            inspected?;
             started.local.insert(local?).gateway.clone()
         }
     };

@@ -20,7 +20,7 @@ use crate::type_check::TypeCheck;
 use crate::watermark::{is_apart, parallelism, wait};
 
 /// How often an empty stream is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Candidate names for the time column. The first unused one is chosen.
 const TIME_NAMES: [&str; 3] = ["rowtime", "event_time", "levada_time"];
 
@@ -39,10 +39,10 @@ impl Sources {
         if self.streams.iter().any(|stream| stream.table == name) {
             return Ok(true);
         }
-        let mut stream = match Stream::look(broker, name).await {
+        let mut stream = match Stream::inspect(broker, name).await {
             Err(error) if error.is_missing() || error.is_denied() => {
                 match readable_stream(broker, name).await? {
-                    Some(stream) => Stream::look(broker, &stream).await?,
+                    Some(stream) => Stream::inspect(broker, &stream).await?,
                     None if error.is_missing() => return Ok(false),
                     None => return Err(error),
                 }
@@ -68,7 +68,7 @@ impl Sources {
         ));
         let filled = async {
             while stream.records().next().is_none() {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
                 stream.sample(broker).await?;
             }
             Ok(())
@@ -153,7 +153,7 @@ fn tell(stream: &Stream, columns: &Columns, time_name: &str, time: Option<(&str,
     if stream.foreign > 0 {
         say(&format!(
             "{name}: {} of {} sampled records are not JSON objects; such records are skipped",
-            stream.foreign, stream.looked_at
+            stream.foreign, stream.sampled_records
         ));
     }
 }

@@ -44,7 +44,7 @@ pub(crate) struct Stream {
     pub(crate) table: String,
     pub(crate) shards: Vec<Shard>,
     /// The number of sampled records.
-    pub(crate) looked_at: usize,
+    pub(crate) sampled_records: usize,
     /// How many of them are not JSON objects.
     pub(crate) foreign: usize,
 }
@@ -69,7 +69,7 @@ impl Shard {
 
 impl Stream {
     /// Lists a stream's shards and samples them.
-    pub(crate) async fn look(broker: &Client, name: &str) -> Result<Self, Error> {
+    pub(crate) async fn inspect(broker: &Client, name: &str) -> Result<Self, Error> {
         let mut stream = Self {
             name: name.to_owned(),
             ..Self::default()
@@ -102,11 +102,11 @@ impl Stream {
 
     /// Reads the first records of the shards.
     pub(crate) async fn sample(&mut self, broker: &Client) -> Result<(), Error> {
-        (self.looked_at, self.foreign) = (0, 0);
+        (self.sampled_records, self.foreign) = (0, 0);
         for shard in self.shards.iter_mut().take(SAMPLE_SHARDS) {
             let at = json!({"ShardIteratorType": "TRIM_HORIZON"});
             let records = read(broker, &self.name, &shard.id, at, SAMPLE_RECORDS).await?;
-            self.looked_at += records.len();
+            self.sampled_records += records.len();
             self.foreign += records.iter().filter(|record| record.is_none()).count();
             shard.records = records.into_iter().flatten().collect();
         }

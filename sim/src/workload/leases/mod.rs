@@ -34,7 +34,7 @@ const AGAIN: Duration = Duration::from_millis(100);
 /// The index is added within this time, in milliseconds.
 const INDEX_MS_MAX: u64 = 10_000;
 /// How often to check whether the faults have ended, in milliseconds.
-const LOOK_MS: u64 = 100;
+const POLL_INTERVAL_MS: u64 = 100;
 
 /// The progress of the lease workload.
 #[derive(Default)]
@@ -115,9 +115,9 @@ fn key_of(attribute: &str) -> KeySchema {
 /// Adds the index after a delay, so that the table already has items.
 async fn add_index(shared: Arc<Shared>, mut random: Random) {
     let pause_ms = random.within(0..=INDEX_MS_MAX);
-    for _ in 0..pause_ms / LOOK_MS {
+    for _ in 0..pause_ms / POLL_INTERVAL_MS {
         if !shared.drains() {
-            tokio::time::sleep(Duration::from_millis(LOOK_MS)).await;
+            tokio::time::sleep(Duration::from_millis(POLL_INTERVAL_MS)).await;
         }
     }
     until_done(&shared, "no index", |broker| async move {

@@ -24,7 +24,7 @@ const WAIT_MS_MAX: u64 = 400;
 const RECORDS_MAX: u64 = 20;
 const BYTES_MAX: u64 = 64 * 1024;
 /// The shares of steps that describe the stream, rewind a shard, seek in it, and wait for records, per thousand.
-const LOOK_PER_MILLE: u64 = 100;
+const DESCRIBE_PER_MILLE: u64 = 100;
 const BACK_PER_MILLE: u64 = 30;
 /// The maximum number of records to rewind. More would prevent the reader from catching up.
 const BACK_MAX: u64 = 30;
@@ -66,8 +66,8 @@ impl Follower {
     /// Executes one call, and returns the latest known description of the stream.
     async fn turn(&mut self, stream: Option<Arc<Stream>>) -> Option<Arc<Stream>> {
         let machine = self.random.index(self.shared.access.machines());
-        let Some(stream) = stream.filter(|_| !self.random.per_mille(LOOK_PER_MILLE)) else {
-            return self.look(machine).await;
+        let Some(stream) = stream.filter(|_| !self.random.per_mille(DESCRIBE_PER_MILLE)) else {
+            return self.describe(machine).await;
         };
         let goes_back = self.random.per_mille(BACK_PER_MILLE);
         let shards: Vec<&ShardRow> = stream
@@ -92,7 +92,7 @@ impl Follower {
         Some(stream)
     }
 
-    async fn look(&mut self, machine: MachineId) -> Option<Arc<Stream>> {
+    async fn describe(&mut self, machine: MachineId) -> Option<Arc<Stream>> {
         let found = self
             .shared
             .access

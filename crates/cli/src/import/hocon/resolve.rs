@@ -169,8 +169,8 @@ impl<'a> Resolver<'a> {
                 }
                 Piece::Blank(blank) => text.push_str(blank),
                 Piece::Substitution(substitution) => {
-                    let looked_up = self.look_up(substitution)?;
-                    match looked_up.as_ref().map(|found| &found.value) {
+                    let substituted = self.lookup(substitution)?;
+                    match substituted.as_ref().map(|found| &found.value) {
                         Some(Value::Text(t)) => {
                             self.spend(line, t.len() / TEXT_BYTES)?;
                             text.push_str(t);
@@ -178,7 +178,7 @@ impl<'a> Resolver<'a> {
                         Some(Value::Null) => text.push_str("null"),
                         _ => {}
                     }
-                    found.extend(looked_up);
+                    found.extend(substituted);
                 }
                 Piece::List(items) => {
                     let mut list = Vec::new();
@@ -220,7 +220,7 @@ impl<'a> Resolver<'a> {
         )
     }
 
-    fn look_up(&mut self, substitution: &Substitution) -> Result<Option<Found>, Problem> {
+    fn lookup(&mut self, substitution: &Substitution) -> Result<Option<Found>, Problem> {
         let Substitution {
             line,
             path,

@@ -38,9 +38,13 @@ pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
     hooks.register_handler(method::AWAIT, state, |router, _, request| async move {
         remote_polls::handle_request(&router, request).await
     });
-    hooks.register_handler(method::LOOK, state, |router, state, request| async move {
-        peek::handle_stats(&router, &state.queues, request).await
-    });
+    hooks.register_handler(
+        method::QUEUE_STATS,
+        state,
+        |router, state, request| async move {
+            peek::handle_stats(&router, &state.queues, request).await
+        },
+    );
     hooks.register_handler(method::PEEK, state, |router, _, request| async move {
         peek::handle_peek(&router, request).await
     });

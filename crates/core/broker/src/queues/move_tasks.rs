@@ -21,7 +21,7 @@ const OUTBOX_MAX: usize = 1_000;
 /// Interval between progress reports to the catalog.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Delay before the task list is read again, and before a step is retried.
-const LOOK_PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Runs as long as the node has a replica of the partition.
 pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
@@ -44,7 +44,7 @@ pub(super) async fn run_moves(broker: Broker, group: Arc<Group>) {
                 run_task(&broker, &group, task).await;
             }
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -90,18 +90,18 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
                 moved += u64::from(count);
                 pace.spent(count).await;
             }
-            Step::Wait => tokio::time::sleep(LOOK_PAUSE).await,
+            Step::Wait => tokio::time::sleep(RETRY_DELAY).await,
             Step::Finished => {
                 if report(broker, &task, partition, moved, true, String::new()).await {
                     return;
                 }
-                tokio::time::sleep(LOOK_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             Step::Failed(reason) => {
                 if report(broker, &task, partition, moved, false, reason).await {
                     return;
                 }
-                tokio::time::sleep(LOOK_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
         if reported.elapsed() >= REPORT_EVERY {

@@ -124,7 +124,7 @@ impl PeekedMessage {
 impl Broker {
     /// The statistics of each partition of these queues. Waits up to the request timeout for an unresponsive leader.
     #[boxed]
-    pub async fn look_at_queues(
+    pub async fn queue_stats(
         &self,
         queues: &[Arc<Queue>],
     ) -> BTreeMap<QueueId, Vec<QueuePartition>> {
@@ -137,10 +137,10 @@ impl Broker {
         let requests = by_partition
             .into_iter()
             .map(|(partition, queues)| async move {
-                let request = proto::LookRequest { queues };
-                let reply: Result<proto::LookReply, _> = self
+                let request = proto::QueueStatsRequest { queues };
+                let reply: Result<proto::QueueStatsReply, _> = self
                     .router
-                    .query_leader(partition, method::LOOK, &request)
+                    .query_leader(partition, method::QUEUE_STATS, &request)
                     .await;
                 (partition, request.queues, reply.ok())
             });
@@ -294,7 +294,7 @@ impl Broker {
 }
 
 impl PartitionStats {
-    fn from_reply(stats: &proto::PartLook) -> Self {
+    fn from_reply(stats: &proto::QueuePartitionStats) -> Self {
         Self {
             counts: QueueCounts {
                 ready: stats.ready,
@@ -402,28 +402,30 @@ pub(super) async fn handle_stats(
     state: &State,
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
-    let request = proto::LookRequest::decode(peer_request.body).map_err(malformed)?;
+    let request = proto::QueueStatsRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
     let group = router.confirmed_leader_group(partition).await?;
     if let Some(route) = router.route(partition) {
         route.let_time_pass(&group).await;
     }
     let now = group.now();
-    let looks = request.queues.iter().map(|queue| {
+    let stats = request.queues.iter().map(|queue| {
         // The lock is taken per queue, so that it is never held for long. A queue that is not configured yet is empty.
         let view = group.read(|p| p.claims_of(QueueId(*queue)));
         let failure = state.failures.of(QueueId(*queue), partition);
-        view.map_or_else(proto::PartLook::default, |view| proto::PartLook {
-            ready: view.counts.ready,
-            in_flight: view.counts.in_flight,
-            delayed: view.counts.delayed,
-            taken: view.taken,
-            oldest_age_ms: view.oldest_ready_at.map(|at| now.millis_since(at)),
-            failure: failure.map(|failure| failure.to_reply()),
+        view.map_or_else(proto::QueuePartitionStats::default, |view| {
+            proto::QueuePartitionStats {
+                ready: view.counts.ready,
+                in_flight: view.counts.in_flight,
+                delayed: view.counts.delayed,
+                taken: view.taken,
+                oldest_age_ms: view.oldest_ready_at.map(|at| now.millis_since(at)),
+                failure: failure.map(|failure| failure.to_reply()),
+            }
         })
     });
-    let reply = proto::LookReply {
-        partitions: looks.collect(),
+    let reply = proto::QueueStatsReply {
+        partitions: stats.collect(),
     };
     Ok(reply.encode_to_vec().into())
 }

@@ -57,7 +57,7 @@ struct Sample {
 /// rates after one window.
 pub(super) struct Watch {
     window: Duration,
-    looked_at: Option<Instant>,
+    measured_at: Option<Instant>,
     samples: HashMap<u64, Sample>,
 }
 
@@ -65,27 +65,27 @@ impl Watch {
     pub(super) fn new(window: Duration) -> Self {
         Self {
             window,
-            looked_at: None,
+            measured_at: None,
             samples: HashMap::new(),
         }
     }
 
     /// Drops all samples. It is called while this node does not lead the catalog.
     pub(super) fn forget(&mut self) {
-        self.looked_at = None;
+        self.measured_at = None;
         self.samples.clear();
     }
 
     /// Time until the current window ends, or zero if none has started.
     pub(super) fn due_in(&self) -> Duration {
-        self.looked_at.map_or(Duration::ZERO, |at| {
+        self.measured_at.map_or(Duration::ZERO, |at| {
             (at + self.window).saturating_duration_since(Instant::now())
         })
     }
 
     /// Measures every stream in on-demand mode if the window is over, and otherwise checks only the changed ones.
     /// Returns the rows that have to be written.
-    pub(super) async fn look(&mut self, broker: &Broker, changes: &Changes) -> Vec<StreamRow> {
+    pub(super) async fn evaluate(&mut self, broker: &Broker, changes: &Changes) -> Vec<StreamRow> {
         let is_over = self.due_in().is_zero();
         let changes = if is_over { &Changes::All } else { changes };
         let rows: Vec<StreamRow> = broker.router.catalog().read(|catalog| {
@@ -96,7 +96,7 @@ impl Watch {
         let day = broker.router.catalog().group().now().as_millis() / DAY_MS;
         let mut rates = HashMap::new();
         if is_over {
-            self.looked_at = Some(Instant::now());
+            self.measured_at = Some(Instant::now());
             rates = self.measure(broker, &rows).await;
         }
         rows.into_iter()
@@ -131,8 +131,8 @@ impl Watch {
     async fn measure(&mut self, broker: &Broker, rows: &[StreamRow]) -> HashMap<u64, Rate> {
         let shards = rows.iter().flat_map(|row| &row.shards);
         let shards: Vec<&ShardRow> = shards.filter(|shard| is_open(shard)).collect();
-        let looks = shards.iter().map(|shard| broker.shard_progress(shard));
-        let seen = join_all(looks).await;
+        let queries = shards.iter().map(|shard| broker.shard_progress(shard));
+        let seen = join_all(queries).await;
         let now = Instant::now();
         let mut samples = HashMap::with_capacity(shards.len());
         let mut rates = HashMap::with_capacity(shards.len());

@@ -20,7 +20,7 @@ use crate::model::{Stream, log_of};
 use crate::state::streams::read_budgets::ReadBudgets;
 
 /// Interval at which a waiting reader polls the leader of a shard that has no local replica.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Minimum size that a record counts towards the byte limit of a response.
 const RECORD_BYTES_MIN: usize = 32;
 /// How long a read waits for the object store. It is below the timeout of a request to the leader, so that the caller
@@ -28,7 +28,7 @@ const RECORD_BYTES_MIN: usize = 32;
 const TIER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Maximum number of shards whose ends are queried concurrently. Each query may need a disk read.
-const LOOKED_AT_ONCE_MAX: usize = 64;
+const CONCURRENT_QUERIES_MAX: usize = 64;
 
 /// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -182,7 +182,7 @@ impl Broker {
             let until = if has_replica {
                 deadline
             } else {
-                deadline.min(Instant::now() + LOOK_EVERY)
+                deadline.min(Instant::now() + POLL_INTERVAL)
             };
             // The result does not matter: the shard is read again.
             let _ = tokio::time::timeout_at(until, heard).await;
@@ -205,7 +205,7 @@ impl Broker {
     }
 
     /// The shard's ends, and when its last record arrived.
-    async fn look_at_shard(&self, shard: &ShardRow) -> Result<ShardEnds, RouteError> {
+    async fn inspect_shard(&self, shard: &ShardRow) -> Result<ShardEnds, RouteError> {
         let request = peer::ShardEndsRequest {
             log: shard.log,
             since: None,
@@ -217,15 +217,15 @@ impl Broker {
     /// The ends and last arrival time of every shard that is not pending, ordered by number. They are `None` if the
     /// shard's leader does not respond.
     #[boxed]
-    pub async fn look_at_shards(&self, stream: &Stream) -> Vec<(ShardRow, Option<ShardEnds>)> {
+    pub async fn inspect_shards(&self, stream: &Stream) -> Vec<(ShardRow, Option<ShardEnds>)> {
         let shards: Vec<ShardRow> = stream.shards().cloned().collect();
-        let mut looked = Vec::with_capacity(shards.len());
-        for some in shards.chunks(LOOKED_AT_ONCE_MAX) {
-            let requests = some.iter().map(|shard| self.look_at_shard(shard));
+        let mut inspected = Vec::with_capacity(shards.len());
+        for some in shards.chunks(CONCURRENT_QUERIES_MAX) {
+            let requests = some.iter().map(|shard| self.inspect_shard(shard));
             let ends = futures::future::join_all(requests).await;
-            looked.extend(some.iter().cloned().zip(ends.into_iter().map(Result::ok)));
+            inspected.extend(some.iter().cloned().zip(ends.into_iter().map(Result::ok)));
         }
-        looked
+        inspected
     }
 
     async fn query_ends(

@@ -18,7 +18,7 @@ use crate::catalog::Changes;
 use crate::state::metadata_quota::Admission;
 
 /// Interval between full scans, which find expired closed shards.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const SCAN_INTERVAL: Duration = Duration::from_secs(30);
 /// Delay before a failed iteration is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -28,18 +28,18 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
     // A started resharding must finish. It was charged when it was requested.
     let finisher = broker.with_admission(Admission::Always);
     let router = broker.router.clone();
-    let (mut feed, mut pause) = (broker.catalog_feed(), LOOK_EVERY);
+    let (mut feed, mut pause) = (broker.catalog_feed(), SCAN_INTERVAL);
     let mut watch = Watch::new(on_demand_window);
     loop {
         let due_in = if broker.is_leader_of(PartitionId::CATALOG) {
             watch.due_in()
         } else {
-            LOOK_EVERY
+            SCAN_INTERVAL
         };
         let changes = tokio::time::timeout(due_in, feed.next(pause)).await;
         let changes = changes.unwrap_or(Changes::Rows(BTreeSet::new()));
         if changes == Changes::All {
-            pause = LOOK_EVERY;
+            pause = SCAN_INTERVAL;
         }
         if broker.is_leader_of(PartitionId::CATALOG) {
             for row in unfinished(&router, &changes) {
@@ -48,7 +48,7 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
                     pause = RETRY_PAUSE;
                 }
             }
-            for row in watch.look(&broker, &changes).await {
+            for row in watch.evaluate(&broker, &changes).await {
                 // A conflict is ignored: the row has changed, and is checked again in the next iteration.
                 if let Err(error) = broker.change_stream(row).await {
                     tracing::warn!(%error, "failed to scale an on-demand stream; will retry");

@@ -11,7 +11,7 @@ use levada_types::{Timestamp, boxed};
 use crate::broker::Broker;
 
 /// Interval between scans while the catalog does not change. They find expired unconfirmed subscriptions.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay before a failed iteration is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum number of unconfirmed subscriptions that one iteration deletes.
@@ -22,7 +22,7 @@ const PENDING_MAX: usize = 256;
 pub async fn run_topic_reconciler(broker: Broker) {
     let mut rounds = broker.router.catalog_rounds();
     loop {
-        let mut pause = LOOK_EVERY;
+        let mut pause = SCAN_INTERVAL;
         if rounds.begin()
             && let Err(error) = clean_up(&broker).await
         {

@@ -116,7 +116,7 @@ impl Partition {
         if remembered {
             let seen = self
                 .remembered
-                .look_up(self.at, origin, sequence, acknowledged_through);
+                .lookup(self.at, origin, sequence, acknowledged_through);
             if let Seen::Before(mut outcomes) = seen {
                 for (command, outcome) in commands.iter().zip(&mut outcomes) {
                     self.reattach(command.kind.as_ref(), outcome);

@@ -61,7 +61,7 @@ impl Partition {
             })
         };
         if !c.token.is_empty() {
-            match self.transactions.look_up(&c.token, &c.fingerprint) {
+            match self.transactions.lookup(&c.token, &c.fingerprint) {
                 Known::Done => return Ok(respond(Vec::new(), TokenResult::DoneBefore)),
                 Known::Other => return Ok(respond(Vec::new(), TokenResult::OtherRequest)),
                 Known::No => {}

@@ -188,20 +188,20 @@ impl<'a> Page<'a> {
             return;
         };
         if backward {
-            self.look_at(rows.rev(), &filter);
+            self.scan(rows.rev(), &filter);
         } else {
-            self.look_at(rows, &filter);
+            self.scan(rows, &filter);
         }
     }
 
     /// Adds rows to the page. As in AWS, the page ends with the row that reaches a limit, whether or not more rows
     /// follow.
-    fn look_at<'r>(&mut self, rows: impl Iterator<Item = &'r Row>, filter: &Condition<'_>) {
+    fn scan<'r>(&mut self, rows: impl Iterator<Item = &'r Row>, filter: &Condition<'_>) {
         for row in rows {
             let item = row.read();
             let seen = self.projected(&item);
             let seen = seen.as_ref().unwrap_or(&item);
-            self.page.looked_at += 1;
+            self.page.scanned += 1;
             self.page.bytes += match self.index {
                 None => u64::from(row.size),
                 Some(_) => item_size(seen) as u64,
@@ -212,8 +212,8 @@ impl<'a> Page<'a> {
                     self.page.items.push(self.wanted(row, seen));
                 }
             }
-            let is_full = self.page.looked_at >= self.query.rows_max
-                || self.page.bytes >= self.query.bytes_max;
+            let is_full =
+                self.page.scanned >= self.query.rows_max || self.page.bytes >= self.query.bytes_max;
             if is_full {
                 let schemas = std::iter::once(self.table);
                 let schemas = schemas.chain(self.index.and_then(|index| index.key.as_ref()));

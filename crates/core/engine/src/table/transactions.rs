@@ -44,7 +44,7 @@ impl Transactions {
     }
 
     /// Looks up a token for a request with this fingerprint.
-    pub(crate) fn look_up(&self, token: &Bytes, fingerprint: &Bytes) -> Known {
+    pub(crate) fn lookup(&self, token: &Bytes, fingerprint: &Bytes) -> Known {
         match self.done.get(token) {
             None => Known::No,
             Some((_, known)) if known == fingerprint => Known::Done,
@@ -88,14 +88,14 @@ mod tests {
         let t = Timestamp::from_millis;
         let (token, one, two) = (Bytes::from("t"), Bytes::from("1"), Bytes::from("2"));
         let mut known = Transactions::default();
-        assert_eq!(known.look_up(&token, &one), Known::No);
+        assert_eq!(known.lookup(&token, &one), Known::No);
         known.remember(t(5), token.clone(), one.clone());
-        assert_eq!(known.look_up(&token, &one), Known::Done);
-        assert_eq!(known.look_up(&token, &two), Known::Other);
+        assert_eq!(known.lookup(&token, &one), Known::Done);
+        assert_eq!(known.lookup(&token, &two), Known::Other);
         known.advance(t(5 + TRANSACTION_TOKEN_MS - 1));
-        assert_eq!(known.look_up(&token, &one), Known::Done);
+        assert_eq!(known.lookup(&token, &one), Known::Done);
         known.advance(t(5 + TRANSACTION_TOKEN_MS));
-        assert_eq!(known.look_up(&token, &one), Known::No);
+        assert_eq!(known.lookup(&token, &one), Known::No);
         assert!(known.by_time.is_empty());
     }
 }

@@ -392,21 +392,21 @@ impl World {
                 replay: self.requested,
                 ..Default::default()
             };
-            let mut looked_at = Vec::new();
+            let mut scanned = Vec::new();
             match self.replaying {
                 Some(next) if next != 0 => {
-                    looked_at = self.read(next);
-                    looked_at.truncate(2);
+                    scanned = self.read(next);
+                    scanned.truncate(2);
                     step.after = next;
-                    step.through = looked_at.last().map_or(u64::MAX, |last| last.position);
-                    step.messages = looked_at.iter().map(replayed).collect();
+                    step.through = scanned.last().map_or(u64::MAX, |last| last.position);
+                    step.messages = scanned.iter().map(replayed).collect();
                 }
                 _ => step.begin_at = Some(self.begin_at),
             }
             let outcome::Kind::Replay(done) = self.source(command::Kind::Replay(step)) else {
                 panic!("not replayed");
             };
-            for record in looked_at {
+            for record in scanned {
                 self.owed.remove(&record.position);
                 let (body, group) = (record.payload, record.group);
                 self.expect(NUMBERED, &body, &group, record.position);

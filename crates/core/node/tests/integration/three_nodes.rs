@@ -20,7 +20,7 @@ use crate::cluster::{TIMEOUT, free_addresses, member_options, start_members, sta
 const PARTITIONS: u32 = 4;
 
 /// Interval at which a test polls for a state that the nodes reach by themselves.
-const LOOK_PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 async fn start_all(dir: &TempDir, addresses: &[SocketAddr]) -> Vec<Node> {
     start_members(dir.path(), addresses, PARTITIONS).await
@@ -229,11 +229,11 @@ async fn restarted_cluster_retains_acknowledged_messages() {
     let broker = nodes[1].broker();
     let all_are_there = async {
         while broker.counts(&queue).await.expect("counts").ready != 30 {
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let looked = tokio::time::timeout(TIMEOUT, all_are_there).await;
-    assert!(looked.is_ok(), "acknowledged messages are missing");
+    let result = tokio::time::timeout(TIMEOUT, all_are_there).await;
+    assert!(result.is_ok(), "acknowledged messages are missing");
     for node in nodes {
         node.shutdown().await;
     }

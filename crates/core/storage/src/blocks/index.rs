@@ -95,7 +95,7 @@ pub(super) struct Index {
     disk_bytes: u64,
     live_bytes: u64,
     /// Whether a segment may have become empty or sparse since the last check.
-    look: bool,
+    needs_compaction_check: bool,
     next_put: u64,
     /// No put with this number or higher has replaced a block.
     replaced_before: u64,
@@ -246,7 +246,7 @@ impl Index {
             {
                 segment.live_bytes -= bytes;
                 self.live_bytes -= bytes;
-                self.look = true;
+                self.needs_compaction_check = true;
             }
         }
     }
@@ -516,7 +516,7 @@ impl Index {
 
     pub(super) fn add_segment(&mut self, number: u64, segment: Segment) {
         self.disk_bytes += segment.bytes;
-        self.look |= segment.sealed;
+        self.needs_compaction_check |= segment.sealed;
         self.segments.insert(number, segment);
     }
 
@@ -527,7 +527,7 @@ impl Index {
             self.disk_bytes += bytes - segment.bytes;
             segment.bytes = bytes;
             segment.sealed = sealed;
-            self.look |= sealed;
+            self.needs_compaction_check |= sealed;
         }
     }
 
@@ -557,8 +557,12 @@ impl Index {
         if self.failed {
             return false;
         }
-        self.look = self.look && (self.has_empty() || self.sparse(options).is_some());
-        self.look || self.over_budget(options) || !self.backlog.is_empty() || !self.syncs.is_empty()
+        self.needs_compaction_check =
+            self.needs_compaction_check && (self.has_empty() || self.sparse(options).is_some());
+        self.needs_compaction_check
+            || self.over_budget(options)
+            || !self.backlog.is_empty()
+            || !self.syncs.is_empty()
     }
 
     pub(super) fn publish(&self, stats: &BlockStats) {

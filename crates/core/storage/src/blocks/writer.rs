@@ -32,7 +32,7 @@ const BEHIND_DIVISOR: usize = 4;
 /// When unwritten blocks exceed their budget, they are written until they take only the budget divided by this.
 const BUDGET_LEFT_DIVISOR: usize = 2;
 /// How often an idle writer checks for a sparse segment whose compaction delay has passed.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Writer {
     shared: Arc<Shared>,
@@ -103,7 +103,7 @@ fn wait(shared: &Shared) -> Job {
         }
         (index, _) = shared
             .work
-            .wait_timeout(index, LOOK_INTERVAL)
+            .wait_timeout(index, COMPACTION_CHECK_INTERVAL)
             .unwrap_or_else(PoisonError::into_inner);
     }
 }

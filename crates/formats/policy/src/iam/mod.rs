@@ -181,7 +181,7 @@ impl Policy {
     }
 
     /// Whether its decisions may depend on a condition key, which is given in lower case.
-    pub fn looks_at(&self, key: &str) -> bool {
+    pub fn depends_on(&self, key: &str) -> bool {
         self.context_keys()
             .any(|named| named.eq_ignore_ascii_case(key))
     }

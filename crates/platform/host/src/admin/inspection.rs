@@ -118,7 +118,7 @@ impl<'a> Inspection<'a> {
     /// # Errors
     /// The catalog is unavailable.
     pub async fn usage_totals(&self, resources: Vec<String>) -> Result<Vec<Usage>, ViewError> {
-        self.look_up(resources, false).await
+        self.query_usage(resources, false).await
     }
 
     /// The routes that use a resource.
@@ -126,11 +126,11 @@ impl<'a> Inspection<'a> {
     /// # Errors
     /// The catalog is unavailable.
     pub async fn usage(&self, resource: &str) -> Result<Usage, ViewError> {
-        let mut usage = self.look_up(vec![resource.to_owned()], true).await?;
+        let mut usage = self.query_usage(vec![resource.to_owned()], true).await?;
         Ok(usage.pop().unwrap_or_default())
     }
 
-    async fn look_up(
+    async fn query_usage(
         &self,
         resources: Vec<String>,
         with_routes: bool,

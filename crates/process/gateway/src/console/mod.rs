@@ -316,7 +316,7 @@ async fn principal(
     match identity.known(key, token, now_ms) {
         Some(known) => Ok(Some(known)),
         None => identity
-            .look_up(key, token, now_ms)
+            .lookup(key, token, now_ms)
             .await
             .map_err(|_| silent()),
     }

@@ -88,7 +88,7 @@ impl Scope {
 }
 
 /// An entry of a mapping. The unquoted key `yes` also matches the unquoted value `yes`, which has become `true`.
-fn look_up<'a>(mapping: &'a Value, key: &str) -> Option<&'a Value> {
+fn lookup<'a>(mapping: &'a Value, key: &str) -> Option<&'a Value> {
     mapping.get(key).or_else(|| {
         let mut entries = mapping.as_object()?.iter().take(SECTION_ENTRIES_MAX);
         let is_match = |name: &str| {
@@ -349,7 +349,7 @@ impl<'a> Evaluator<'a> {
         }
         let mapping = self.scope.template.mappings.get(&keys[0]);
         if let Some(value) =
-            mapping.and_then(|mapping| look_up(look_up(mapping, &keys[1])?, &keys[2]))
+            mapping.and_then(|mapping| lookup(lookup(mapping, &keys[1])?, &keys[2]))
         {
             return Ok(value.clone());
         }

@@ -51,7 +51,7 @@ const fn begins_at_zero(previous: &Totals, minute: u64, created: Timestamp) -> b
 async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) -> bool {
     let mut is_complete = true;
     let queues = metrics.broker.every_queue();
-    let mut counts = metrics.broker.look_at_queues(&queues).await;
+    let mut counts = metrics.broker.queue_stats(&queues).await;
     let mut now = HashMap::with_capacity(queues.len());
     for queue in queues {
         let parts = counts.remove(&queue.id).unwrap_or_default();

@@ -144,7 +144,7 @@ async fn page(
     Ok(PageResponse {
         items: (!options.counts_only).then_some(items),
         count: read.found,
-        scanned_count: read.looked_at,
+        scanned_count: read.scanned,
         last_evaluated_key: found(&read.last)?,
         consumed_capacity: capacity(options.capacity, table, units),
     })

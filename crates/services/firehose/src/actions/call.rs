@@ -49,7 +49,7 @@ impl<'a> Call<'a> {
         let key = StreamKey::new(caller.account, &caller.region, name.unwrap_or_default());
         let mut row = None;
         if caller.depends_on_tags() {
-            row = StreamHeader::look_up(broker, &key).await?;
+            row = StreamHeader::lookup(broker, &key).await?;
         }
         let request = AccessRequest {
             action: &format!("firehose:{action}"),

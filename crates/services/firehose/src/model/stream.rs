@@ -208,7 +208,7 @@ impl<D: Default + DeserializeOwned> StreamRow<D> {
     }
 
     /// Like [`Self::find`], but catches up with the catalog's leader before it reports a row as missing.
-    pub(crate) async fn look_up(
+    pub(crate) async fn lookup(
         broker: &Broker,
         key: &StreamKey,
     ) -> Result<Option<Self>, RouteError> {

@@ -74,7 +74,7 @@ async fn permitted<'a>(
     let is_permitted = of.account == cx.caller.account;
     if is_permitted {
         cx.broker.catch_up_catalog().await?;
-        let stream = cx.look_up(&reference_to(of)).await?;
+        let stream = cx.lookup(&reference_to(of)).await?;
         let row = stream
             .as_deref()
             .and_then(|stream| find(stream, reference).ok());
@@ -211,7 +211,7 @@ pub(super) async fn stream_read_by(
 ) -> Result<Arc<Stream>, Failure> {
     let reference = reference_to(&arn.stream);
     cx.broker.catch_up_catalog().await?;
-    let stream = cx.look_up(&reference).await?;
+    let stream = cx.lookup(&reference).await?;
     let consumer = stream
         .as_deref()
         .and_then(|stream| by_arn(stream, arn).ok());

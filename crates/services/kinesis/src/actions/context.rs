@@ -140,7 +140,7 @@ impl Context<'_> {
         if let Some(name) = self.delivery_stream(reference) {
             return view::open(self.host, self.caller, name).await;
         }
-        let found = self.look_up(reference).await?;
+        let found = self.lookup(reference).await?;
         let arn = match &reference.arn {
             Some(arn) => arn,
             None => &StreamArn {
@@ -154,13 +154,13 @@ impl Context<'_> {
         }
         // Another node may have just changed the policy: it is evaluated again on the current catalog.
         self.broker.catch_up_catalog().await?;
-        let found = self.look_up(reference).await?;
+        let found = self.lookup(reference).await?;
         self.check_access(arn, found.as_deref())?;
         Ok(found)
     }
 
     /// A stream in the request's region, without a check of access.
-    pub(super) async fn look_up(
+    pub(super) async fn lookup(
         &self,
         reference: &StreamReference<'_>,
     ) -> Result<Option<Arc<Stream>>, Failure> {

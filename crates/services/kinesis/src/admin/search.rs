@@ -27,7 +27,7 @@ pub(super) async fn step(
     }
     let mut search = Search::new(request, broker.now_ms())?;
     if request.after.is_none() {
-        let shards = broker.look_at_shards(stream).await.into_iter();
+        let shards = broker.inspect_shards(stream).await.into_iter();
         search.step.total = shards
             .map(|(_, ends)| ends.map(|ends| ends.next.saturating_sub(ends.horizon)))
             .sum();

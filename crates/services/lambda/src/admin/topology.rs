@@ -79,7 +79,7 @@ async fn describe(
     if let Some(queue) = EventQueue::Pending.find(broker, &key)
         && let Some(sum) = whole(
             queue.id,
-            &broker.look_at_queues(std::slice::from_ref(&queue)).await,
+            &broker.queue_stats(std::slice::from_ref(&queue)).await,
         )
     {
         node.backlog = Some(sum.counts.ready + sum.counts.in_flight + sum.counts.delayed);

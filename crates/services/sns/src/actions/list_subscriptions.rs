@@ -16,7 +16,7 @@ use crate::codec::{
 use crate::subscription_arn;
 
 /// One more than the page size, to detect whether there is another page.
-const LOOK_FOR: usize = SNS_LIST_RESULTS + 1;
+const FETCH_LIMIT: usize = SNS_LIST_RESULTS + 1;
 
 pub(super) async fn call(
     cx: &Context<'_>,
@@ -27,7 +27,7 @@ pub(super) async fn call(
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let found = cx
         .broker
-        .subscriptions_of_account(account, region, after, LOOK_FOR);
+        .subscriptions_of_account(account, region, after, FETCH_LIMIT);
     Ok(page(cx, found))
 }
 
@@ -40,7 +40,7 @@ pub(super) async fn by_topic(
     let topic = cx.current_topic(&arn, "ListSubscriptionsByTopic").await?;
     let found = cx
         .broker
-        .subscriptions_of_topic(topic.row.topic, after, LOOK_FOR);
+        .subscriptions_of_topic(topic.row.topic, after, FETCH_LIMIT);
     Ok(page(cx, found))
 }
 

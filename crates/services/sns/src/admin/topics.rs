@@ -18,7 +18,7 @@ use crate::deliver::endpoint_shown;
 use crate::filters::Sample;
 
 /// Maximum number of topics and subscriptions that `topics/failing` scans.
-const LOOKED_AT_MAX: usize = 20_000;
+const SCANNED_MAX: usize = 20_000;
 
 /// A page of topics.
 pub(super) fn list(scope: &Scope, request: &Request) -> Value {
@@ -60,7 +60,7 @@ pub(super) async fn show(
         .iter()
         .filter_map(|row| broker.queue(row.backlog_queue()))
         .collect();
-    let holds = broker.look_at_queues(&queues).await;
+    let holds = broker.queue_stats(&queues).await;
     let last = rows.last().filter(|_| rows.len() == PAGE);
     Ok(json!(model::TopicDetails {
         origin: scope.origin(),
@@ -151,8 +151,8 @@ fn test_filters(
     let text = request.record.as_deref().unwrap_or_default();
     let sample = Sample::new(&request.attributes, text);
     let draft = request.policy.as_deref().map(|policy| {
-        let looks_at = request.policy_scope.as_deref().unwrap_or_default();
-        sample.rejection_by_draft(policy, looks_at, budget)
+        let policy_scope = request.policy_scope.as_deref().unwrap_or_default();
+        sample.rejection_by_draft(policy, policy_scope, budget)
     });
     let draft = draft
         .transpose()
@@ -178,8 +178,8 @@ fn test_filters(
 pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
     let broker = &scope.broker;
     let mut found = Vec::new();
-    let (mut after, mut looked) = (None, 0);
-    while looked < LOOKED_AT_MAX {
+    let (mut after, mut scanned) = (None, 0);
+    while scanned < SCANNED_MAX {
         let topics = broker.topics(scope.account, &scope.region, after.as_deref(), PAGE);
         let mut rows = Vec::new();
         for topic in &topics {
@@ -189,7 +189,7 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
         let queues = rows
             .iter()
             .filter_map(|(_, row)| broker.queue(row.backlog_queue()));
-        let holds = broker.look_at_queues(&queues.collect::<Vec<_>>()).await;
+        let holds = broker.queue_stats(&queues.collect::<Vec<_>>()).await;
         for (topic, row) in &rows {
             let mut shown = subscription(host, &topic.arn(), row, &holds);
             if shown.is_failing() {
@@ -197,7 +197,7 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
                 found.push(shown);
             }
         }
-        looked += rows.len() + topics.len();
+        scanned += rows.len() + topics.len();
         after = topics.last().map(|topic| topic.row.name.clone());
         if topics.len() < PAGE {
             break;

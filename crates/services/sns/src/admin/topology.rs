@@ -56,7 +56,7 @@ async fn graph(host: &Host, account: AccountId) -> Graph {
         .iter()
         .filter_map(|(_, row)| broker.queue(row.backlog_queue()))
         .collect();
-    let queue_stats = broker.look_at_queues(&queues).await;
+    let queue_stats = broker.queue_stats(&queues).await;
     for (topic, row) in rows {
         tokio::task::coop::consume_budget().await;
         graph

@@ -14,7 +14,7 @@ pub(super) async fn call(
     let target = cx.current_queue(&request.queue_url).await?;
     let queues = cx
         .broker
-        .dead_letter_sources(target.id, page.after(), page.look_for());
+        .dead_letter_sources(target.id, page.after(), page.fetch_limit());
     let (queue_urls, next_token) = page.finish(cx, queues);
     Ok(ListDeadLetterSourceQueuesResponse {
         queue_urls,

@@ -41,7 +41,7 @@ impl Page {
     }
 
     /// The number of queues to fetch: one more than the page size, to detect whether there is another page.
-    pub(super) fn look_for(&self) -> usize {
+    pub(super) fn fetch_limit(&self) -> usize {
         self.queues_max + 1
     }
 

@@ -34,7 +34,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     let mut queues = broker.every_queue();
     queues.retain(|queue| queue.account == account && !is_internal(&queue.region));
     queues.truncate(NODES_MAX);
-    let queue_stats = broker.look_at_queues(&queues).await;
+    let queue_stats = broker.queue_stats(&queues).await;
     let mut candidates: Vec<_> = queues
         .iter()
         .filter(|queue| may_be_blocked(queue, whole(queue.id, &queue_stats)))

@@ -80,7 +80,7 @@ impl<'a> Call<'a> {
                 ));
             }
         };
-        let row = VideoStream::look_up(self.broker, &key).await?;
+        let row = VideoStream::lookup(self.broker, &key).await?;
         let row = row.filter(|row| created_ms.is_none_or(|ms| ms == row.created_ms));
         let arn = key.arn(row.as_ref().map_or(0, |row| row.created_ms));
         self.authorize(&arn, row.as_ref())?;

@@ -81,7 +81,7 @@ impl Store {
     /// Returns `None` if the stream does not exist or is still being created.
     #[boxed]
     pub(crate) async fn open(&self, key: &StreamKey) -> Result<Option<Recording>, RouteError> {
-        let Some(row) = VideoStream::look_up(self.broker(), key).await? else {
+        let Some(row) = VideoStream::lookup(self.broker(), key).await? else {
             return Ok(None);
         };
         let log = row.find_log(self.broker(), key).await?;

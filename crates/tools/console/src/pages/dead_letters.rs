@@ -22,7 +22,7 @@ use crate::view::{View, parse};
 use crate::{inventory, words};
 
 /// The number of messages that are grouped, which is the broker's limit per request.
-const LOOKED_AT: u64 = 100;
+const PEEK_COUNT: u64 = 100;
 /// Messages of a group that are shown initially.
 const OF_GROUP: usize = 5;
 /// Characters of a body in the list.
@@ -115,7 +115,7 @@ pub(crate) async fn page(
     error: Option<&PageError>,
 ) -> Result<Page, PageError> {
     let input = Submission::new(view, error);
-    let question = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });
+    let question = json!({ "name": name, "count": PEEK_COUNT, "after": view.query.get("after") });
     let tasks = json!({ "SourceArn": view.queue_arn(name), "MaxResults": 3 });
     let (queue, peeked, tasks, functions) = futures::join!(
         view.fetch::<QueueDetails>("queues/show", json!({ "name": name })),
@@ -264,7 +264,7 @@ fn grouped(
     input: &Submission<'_>,
 ) -> Markup {
     let groups = groups(peeked);
-    let looked = peeked.messages.len() as u64;
+    let peeked_count = peeked.messages.len() as u64;
     let after = &peeked.after;
     let has_more = peeked.more;
     let inner = html! {
@@ -289,7 +289,7 @@ fn grouped(
     };
     html! {
         @if has_more {
-            p.soft { "Showing " (words::count(looked)) @if let Some(count) = count { " of " (words::count(count)) } " messages, grouped by error. "
+            p.soft { "Showing " (words::count(peeked_count)) @if let Some(count) = count { " of " (words::count(count)) } " messages, grouped by error. "
                 a href=(view.link(&["dead-letters", name], &[("after", after)])) { "Next page →" } }
         }
         @if view.may_change {
@@ -340,7 +340,8 @@ fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Messa
 pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, PageError> {
     let mut input = Submission::new(view, None);
     if input.selected.iter().any(|id| !id.contains(':')) {
-        let request = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });
+        let request =
+            json!({ "name": name, "count": PEEK_COUNT, "after": view.query.get("after") });
         let page: Peek = view.fetch("queues/peek", request).await?;
         input.resolve_ids(&page.messages);
     }

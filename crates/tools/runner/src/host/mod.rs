@@ -77,7 +77,7 @@ pub async fn host(config: HostConfig) -> Result<(), RunError> {
     };
     let result = tokio::select! {
         result = serving => result,
-        (never, ()) = async { tokio::join!(pool.stop_idle(), Arc::clone(&machine.memory).look()) } => match never {},
+        (never, ()) = async { tokio::join!(pool.stop_idle(), Arc::clone(&machine.memory).run_sampler()) } => match never {},
     };
     output.end();
     result

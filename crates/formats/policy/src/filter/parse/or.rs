@@ -39,10 +39,10 @@ const RESERVED: &[&str] = &[
 
 /// Whether the value after `$or` makes it an operator rather than a key. Does not advance the reader.
 pub(super) fn is_operator(reader: &Reader<'_>) -> bool {
-    looks_like_one(reader.clone()).unwrap_or(false)
+    has_operator_syntax(reader.clone()).unwrap_or(false)
 }
 
-fn looks_like_one(mut reader: Reader<'_>) -> Result<bool, JsonError> {
+fn has_operator_syntax(mut reader: Reader<'_>) -> Result<bool, JsonError> {
     if reader.next()? != Token::ArrayStart {
         return Ok(false);
     }

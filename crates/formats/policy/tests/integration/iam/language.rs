@@ -222,13 +222,13 @@ fn queue_policy_allows_topic_to_send() {
 
 #[test]
 fn policy_reports_the_condition_keys_it_depends_on() {
-    let looks = |statement: Value| {
+    let depends_on_key = |statement: Value| {
         let policy = policy_of(&statement);
         let policy = Policy::parse(&policy).expect("a policy");
-        policy.looks_at("aws:currenttime")
+        policy.depends_on("aws:currenttime")
     };
-    assert!(!looks(json!({})));
-    assert!(!looks(
+    assert!(!depends_on_key(json!({})));
+    assert!(!depends_on_key(
         json!({"Condition": {"StringEquals": {"aws:SourceArn": "aws:CurrentTime"}}})
     ));
     for looking in [
@@ -237,6 +237,6 @@ fn policy_reports_the_condition_keys_it_depends_on() {
         json!({"Resource": ["arn:aws:sqs:*:*:${aws:CurrentTime}"]}),
         json!({"NotResource": "arn:aws:sqs:*:*:${aws:CurrentTime}"}),
     ] {
-        assert!(looks(looking.clone()), "{looking}");
+        assert!(depends_on_key(looking.clone()), "{looking}");
     }
 }

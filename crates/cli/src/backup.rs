@@ -260,7 +260,7 @@ async fn fetch_all(
 ) -> Result<BTreeMap<u32, FileSummary>, Error> {
     let mut files = BTreeMap::new();
     loop {
-        while let Some(numbers) = captures.next_round()? {
+        while let Some(numbers) = captures.next_pass()? {
             if captures.is_repeating() {
                 log(
                     "messages moved or functions were deployed during the backup; copying the affected partitions again",

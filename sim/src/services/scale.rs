@@ -281,10 +281,10 @@ impl Clients {
             .collect();
         let deadline_ms = now_ms() + DELIVERY_MS_MAX;
         loop {
-            let rounds = consumers
+            let drains = consumers
                 .iter_mut()
                 .map(|(queue, client, received)| drain(client, queue, received));
-            join_all(rounds)
+            join_all(drains)
                 .await
                 .into_iter()
                 .collect::<Result<(), _>>()?;

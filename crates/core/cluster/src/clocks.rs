@@ -90,7 +90,7 @@ async fn sample_members(router: &Router, health: &Health) {
     }
     skewed.extend(clock.is_skewed().then_some(router.node()));
     router.members().set_skewed(skewed);
-    health.record_round(router, &gossip);
+    health.record_probes(router, &gossip);
 }
 
 /// Uses the report request, because every released version includes its wall clock in the response.

@@ -33,11 +33,11 @@ pub struct RepairStatus {
 /// The results of the probes.
 pub(crate) struct Health {
     repair_after: Option<Duration>,
-    rounds: Mutex<Rounds>,
+    probes: Mutex<ProbeState>,
     own: Mutex<OwnHealth>,
 }
 
-struct Rounds {
+struct ProbeState {
     detector: FailureDetector,
     last_at: Instant,
     /// Under-replicated partitions, according to this node's replicas.
@@ -52,7 +52,7 @@ struct Rounds {
 
 impl Health {
     pub(crate) fn new(repair_after: Option<Duration>) -> Self {
-        let rounds = Mutex::new(Rounds {
+        let probes = Mutex::new(ProbeState {
             detector: FailureDetector::new(repair_after),
             last_at: Instant::now(),
             local: Vec::new(),
@@ -62,7 +62,7 @@ impl Health {
         });
         Self {
             repair_after,
-            rounds,
+            probes,
             own: Mutex::default(),
         }
     }
@@ -76,8 +76,8 @@ impl Health {
         self.lock().isolation.is_undecided()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Rounds> {
-        self.rounds.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, ProbeState> {
+        self.probes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn unhealthy(&self) -> BTreeMap<NodeId, Liveness> {
@@ -97,20 +97,20 @@ impl Health {
         let unreachable = unreachable.map(|node| node.0).collect();
         let applied = self.own().applied.clone();
         let own = self.own().report(router);
-        let rounds = self.lock();
+        let probes = self.lock();
         proto::HealthGossip {
             unreachable,
             applied,
             own: Some(own),
-            suspects: rounds.detector.observations().iter().map(encode).collect(),
-            under_replicated: rounds.local.clone(),
+            suspects: probes.detector.observations().iter().map(encode).collect(),
+            under_replicated: probes.local.clone(),
             disk_full: router.is_disk_full(),
             is_stopping: router.members().stopping().contains(&router.node()),
         }
     }
 
     /// Records the responses to one cycle of probes.
-    pub(crate) fn record_round(
+    pub(crate) fn record_probes(
         &self,
         router: &Router,
         responses: &BTreeMap<NodeId, proto::HealthGossip>,
@@ -120,7 +120,7 @@ impl Health {
         }
         self.record_isolation(router, responses);
         let indexes = voting_indexes(router);
-        self.own().record_round(indexes, responses);
+        self.own().record_probes(indexes, responses);
         let full = responses.iter().filter(|(_, gossip)| gossip.disk_full);
         router
             .members()
@@ -129,17 +129,17 @@ impl Health {
         let peers = &live - &BTreeSet::from([router.node()]);
         let dead_before = self.dead();
         {
-            let mut rounds = self.lock();
-            let elapsed = std::mem::replace(&mut rounds.last_at, Instant::now()).elapsed();
+            let mut probes = self.lock();
+            let elapsed = std::mem::replace(&mut probes.last_at, Instant::now()).elapsed();
             let observations = responses.iter().map(|(node, g)| (*node, decode(g)));
-            rounds
+            probes
                 .detector
-                .record_round(&peers, observations.collect(), elapsed);
+                .record_probes(&peers, observations.collect(), elapsed);
             let remote = responses.values().flat_map(|g| &g.under_replicated);
-            rounds.remote = remote.copied().collect();
+            probes.remote = remote.copied().collect();
             let own = responses.iter().map(|(n, g)| Some((*n, g.own.clone()?)));
-            rounds.peers = own.flatten().collect();
-            live.retain(|node| !rounds.detector.is_unreachable(*node));
+            probes.peers = own.flatten().collect();
+            live.retain(|node| !probes.detector.is_unreachable(*node));
         }
         let local = under_replicated(router, &live);
         self.lock().local = local;
@@ -158,7 +158,7 @@ impl Health {
     fn record_isolation(&self, router: &Router, responses: &BTreeMap<NodeId, proto::HealthGossip>) {
         let (me, members) = (router.node(), router.members());
         let count = members.count();
-        let isolated = self.lock().isolation.record_round(me, count, responses);
+        let isolated = self.lock().isolation.record_probes(me, count, responses);
         match (members.isolated().contains(&me), isolated.contains(&me)) {
             (false, true) => tracing::error!(
                 "no member can connect to this node's peer port; transferring leadership. Check firewalls and DNS"
@@ -177,8 +177,8 @@ impl Health {
             health.is_some_and(|health| health.stuck.contains(&partition.0))
         };
         let mut under_replicated: BTreeSet<PartitionId> = {
-            let rounds = self.lock();
-            let reported = rounds.remote.iter().chain(&rounds.local);
+            let probes = self.lock();
+            let reported = probes.remote.iter().chain(&probes.local);
             reported.copied().map(PartitionId).collect()
         };
         let full = router.full_members();

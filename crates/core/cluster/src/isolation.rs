@@ -16,7 +16,7 @@ pub(crate) struct Isolation(BTreeMap<NodeId, Instant>);
 
 impl Isolation {
     /// Records the responses of one probe cycle, and returns the isolated members.
-    pub(crate) fn record_round(
+    pub(crate) fn record_probes(
         &mut self,
         me: NodeId,
         members: usize,
@@ -59,9 +59,9 @@ mod tests {
         };
         let responses = responses.iter().map(|(n, u)| (NodeId(*n), gossip(u)));
         let (mut isolation, responses) = (Isolation::default(), responses.collect());
-        assert!(isolation.record_round(NodeId(1), 3, &responses).is_empty());
+        assert!(isolation.record_probes(NodeId(1), 3, &responses).is_empty());
         tokio::time::advance(CONFIRMATION_DELAY).await;
-        let found = isolation.record_round(NodeId(1), 3, &responses);
+        let found = isolation.record_probes(NodeId(1), 3, &responses);
         found.into_iter().map(|node| node.0).collect()
     }
 

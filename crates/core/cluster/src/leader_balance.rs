@@ -14,7 +14,7 @@ use crate::leader_transfer;
 /// Interval between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A preferred leader regains its partitions after it has been up for this many checks.
-const ROUNDS_BEFORE_HANDING_BACK: u32 = 3;
+const UP_CHECKS_MIN: u32 = 3;
 /// A new leader retains a partition for at least this many checks.
 const LEADER_CHECKS_MIN: u32 = 2;
 /// Maximum number of transfers in one check, because each briefly interrupts the partition's clients.
@@ -22,7 +22,7 @@ const HANDED_OVER_AT_ONCE: usize = 4;
 
 /// Runs until the node stops.
 pub async fn balance_leaders(router: Router) {
-    let mut rounds_up: BTreeMap<NodeId, u32> = BTreeMap::new();
+    let mut checks_up: BTreeMap<NodeId, u32> = BTreeMap::new();
     let mut checks_as_leader: BTreeMap<PartitionId, u32> = BTreeMap::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -33,8 +33,8 @@ pub async fn balance_leaders(router: Router) {
             .filter(|n| *n != router.node())
         {
             let up = router.members().state(node) == Some(PeerState::Up);
-            let rounds = rounds_up.entry(node).or_default();
-            *rounds = if up { rounds.saturating_add(1) } else { 0 };
+            let checks = checks_up.entry(node).or_default();
+            *checks = if up { checks.saturating_add(1) } else { 0 };
         }
 
         if router.is_leaving() {
@@ -50,7 +50,7 @@ pub async fn balance_leaders(router: Router) {
                     group.id(),
                     checks_as_leader
                         .get(&group.id())
-                        .map_or(0, |rounds| rounds.saturating_add(1)),
+                        .map_or(0, |checks| checks.saturating_add(1)),
                 )
             })
             .collect();
@@ -66,7 +66,7 @@ pub async fn balance_leaders(router: Router) {
         };
         let due = leader_groups
             .iter()
-            .filter_map(|group| Some((group, successor(&router, group, &rounds_up)?)));
+            .filter_map(|group| Some((group, successor(&router, group, &checks_up)?)));
         for (group, successor) in due.take(limit) {
             tracing::debug!(partition = %group.id(), heir = %successor, "transferring leadership to rebalance the cluster");
             group.transfer_leader(successor).await;
@@ -75,14 +75,14 @@ pub async fn balance_leaders(router: Router) {
 }
 
 /// The node that should lead instead of this one, if it is ready to take over.
-fn successor(router: &Router, group: &Group, rounds_up: &BTreeMap<NodeId, u32>) -> Option<NodeId> {
+fn successor(router: &Router, group: &Group, checks_up: &BTreeMap<NodeId, u32>) -> Option<NodeId> {
     let preferred = router.preferred_leader(group.id())?;
     if preferred == router.node() {
         return None;
     }
-    let is_well = rounds_up
+    let is_well = checks_up
         .get(&preferred)
-        .is_some_and(|rounds| *rounds >= ROUNDS_BEFORE_HANDING_BACK);
+        .is_some_and(|checks| *checks >= UP_CHECKS_MIN);
     if is_well && leader_transfer::can_lead(router, group, preferred).is_ok() {
         return Some(preferred);
     }

@@ -22,14 +22,14 @@ use crate::{Cluster, replica_placement};
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The members' loads are compared after this many iterations, which is every ten seconds.
-const ROUNDS_PER_LOAD_CHECK: u32 = 40;
+const ITERATIONS_PER_LOAD_CHECK: u32 = 40;
 /// Blocked moves are planned again after this many iterations, because free space may have changed.
-const ROUNDS_PER_RETRY: u32 = 8;
+const ITERATIONS_PER_RETRY: u32 = 8;
 
 /// Runs until the process ends.
 pub async fn see_changes_through(cluster: Cluster) {
     let router = cluster.router.clone();
-    let (mut idle_with, mut rounds, mut loads) = (None, 0_u32, Watch::default());
+    let (mut idle_with, mut iterations, mut loads) = (None, 0_u32, Watch::default());
     // While idle: some replicas should move, but cannot for now.
     let mut is_blocked = false;
     loop {
@@ -52,11 +52,11 @@ pub async fn see_changes_through(cluster: Cluster) {
             router.full_members(),
         ));
         if found.is_none() && idle_with == inputs {
-            rounds = rounds.wrapping_add(1);
-            if rounds.is_multiple_of(ROUNDS_PER_LOAD_CHECK) {
+            iterations = iterations.wrapping_add(1);
+            if iterations.is_multiple_of(ITERATIONS_PER_LOAD_CHECK) {
                 replica_placement::balance_load(&router, &mut loads).await;
             }
-            if !(is_blocked && rounds.is_multiple_of(ROUNDS_PER_RETRY)) {
+            if !(is_blocked && iterations.is_multiple_of(ITERATIONS_PER_RETRY)) {
                 continue;
             }
         }

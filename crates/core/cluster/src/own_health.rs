@@ -46,7 +46,7 @@ pub(crate) fn voting_indexes(router: &Router) -> BTreeMap<PartitionId, u64> {
 
 impl OwnHealth {
     /// Compares this node's applied indexes with those of its peers.
-    pub(crate) fn record_round(
+    pub(crate) fn record_probes(
         &mut self,
         own: BTreeMap<PartitionId, u64>,
         responses: &BTreeMap<NodeId, proto::HealthGossip>,
@@ -122,12 +122,12 @@ mod tests {
         let responses = BTreeMap::from([(NodeId(2), peer)]);
         let own = |indexes: [u64; 3]| (1..).map(PartitionId).zip(indexes).collect();
         let mut health = OwnHealth::default();
-        health.record_round(own([50, 10, 10]), &responses);
+        health.record_probes(own([50, 10, 10]), &responses);
         assert!(health.stuck().is_empty());
         tokio::time::advance(STUCK_AFTER).await;
-        health.record_round(own([50, 11, 10]), &responses);
+        health.record_probes(own([50, 11, 10]), &responses);
         assert_eq!(health.stuck(), [PartitionId(3)]);
-        health.record_round(own([50, 11, 50]), &responses);
+        health.record_probes(own([50, 11, 50]), &responses);
         assert!(health.stuck().is_empty());
     }
 }

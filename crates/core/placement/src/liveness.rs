@@ -13,7 +13,7 @@ const DOWN_AFTER: Duration = Duration::from_secs(10);
 /// A dead member must respond for this long, or for the repair delay if that is shorter, before replicas move back.
 const PROBATION_MAX: Duration = Duration::from_secs(30);
 /// The most downtime that one probe cycle adds. A longer cycle means that the observer itself was suspended.
-const ROUND_MAX: Duration = Duration::from_secs(4);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(4);
 
 /// The state of a member that is not healthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl FailureDetector {
     }
 
     /// Records one cycle of probes to `peers` (all other members), which finished `elapsed` after the previous cycle.
-    pub fn record_round(
+    pub fn record_probes(
         &mut self,
         peers: &BTreeSet<NodeId>,
         mut responses: BTreeMap<NodeId, Observations>,
@@ -80,7 +80,7 @@ impl FailureDetector {
         self.seen.extend(responses.keys());
         // A node without a majority may be the isolated one, so it counts no downtime.
         let elapsed = if self.is_majority(responses.len() + 1) {
-            elapsed.min(ROUND_MAX)
+            elapsed.min(PROBE_INTERVAL_MAX)
         } else {
             Duration::ZERO
         };
@@ -184,20 +184,20 @@ mod tests {
             cluster
         }
 
-        fn round(&mut self, secs: u64, connected: &dyn Fn(u64, u64) -> bool) {
+        fn probe_all(&mut self, secs: u64, connected: &dyn Fn(u64, u64) -> bool) {
             for node in 0..5 {
                 let peers: BTreeSet<NodeId> = (0..5).filter(|n| *n != node).map(NodeId).collect();
                 let reached = peers.iter().filter(|peer| connected(node, peer.0));
                 let responses = reached
                     .map(|peer| (*peer, self.0[peer.0 as usize].own.clone()))
                     .collect();
-                self.0[node as usize].record_round(&peers, responses, Duration::from_secs(secs));
+                self.0[node as usize].record_probes(&peers, responses, Duration::from_secs(secs));
             }
         }
 
         fn run_without(&mut self, secs: u64, down: &[u64]) {
             for _ in 0..secs {
-                self.round(1, &|a, b| !down.contains(&a) && !down.contains(&b));
+                self.probe_all(1, &|a, b| !down.contains(&a) && !down.contains(&b));
             }
         }
 
@@ -238,7 +238,7 @@ mod tests {
     fn a_minority_cannot_declare_a_member_dead() {
         let mut cluster = Cluster::new(DELAY);
         for _ in 0..200 {
-            cluster.round(1, &|a, b| a.max(b) != 4 || a.min(b) > 1);
+            cluster.probe_all(1, &|a, b| a.max(b) != 4 || a.min(b) > 1);
         }
         assert!(cluster.0.iter().all(|node| node.unhealthy().is_empty()));
     }
@@ -247,7 +247,7 @@ mod tests {
     fn time_without_a_majority_and_suspended_time_do_not_count() {
         let mut cluster = Cluster::new(DELAY);
         cluster.run_without(200, &[0, 1, 2, 3, 4]);
-        cluster.round(3_600, &|a, b| a.max(b) != 4);
+        cluster.probe_all(3_600, &|a, b| a.max(b) != 4);
         cluster.run_without(2, &[4]);
         assert_eq!(cluster.state_of_last(), None);
     }

@@ -183,8 +183,8 @@ fn even_out_with(
     may: impl Fn(PartitionId, &BTreeSet<NodeId>, NodeId, NodeId) -> bool,
 ) {
     // Each iteration narrows the gap between two nodes, so the loop ends long before this limit.
-    let rounds_max = sets.len() * nodes.len() * 4;
-    for _ in 0..rounds_max {
+    let iterations_max = sets.len() * nodes.len() * 4;
+    for _ in 0..iterations_max {
         if !even_out_once(sets, nodes, &may) {
             return;
         }

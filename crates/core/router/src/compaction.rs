@@ -22,9 +22,9 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// The interval while disk space is low.
 const URGENT_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of blocks that one pass reads: about 500 MiB.
-const ROUND_BLOCKS_MAX: usize = 2_048;
+const PASS_BLOCKS_MAX: usize = 2_048;
 /// The maximum number of bytes that one pass writes before any space is released.
-const ROUND_BYTES_MAX: u64 = 32 << 20;
+const PASS_BYTES_MAX: u64 = 32 << 20;
 
 /// A stored block with deleted records. Compacting in this order empties one segment after another.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,20 +45,20 @@ impl Candidate {
 pub async fn compact_blocks(router: Router) {
     // The candidates of the last pass, and the pressure at which compacting each was found not to be worthwhile.
     let mut previous = BTreeMap::<Candidate, Option<Pressure>>::new();
-    let mut last_round = Instant::now();
+    let mut last_pass = Instant::now();
     loop {
         tokio::time::sleep(URGENT_INTERVAL).await;
         let pressure = router.space_pressure();
-        if pressure == Pressure::None && last_round.elapsed() < INTERVAL {
+        if pressure == Pressure::None && last_pass.elapsed() < INTERVAL {
             continue;
         }
         let mut current = BTreeMap::new();
-        let (mut blocks, mut bytes, bytes_max) = (0, 0, round_bytes_max(&router));
+        let (mut blocks, mut bytes, bytes_max) = (0, 0, pass_bytes_max(&router));
         for candidate in candidates(&router, pressure) {
             let seen = previous.get(&candidate).copied();
             let mut rejected_at = seen.flatten();
             let is_due = seen.is_some() && rejected_at != Some(pressure);
-            if is_due && blocks < ROUND_BLOCKS_MAX && bytes < bytes_max {
+            if is_due && blocks < PASS_BLOCKS_MAX && bytes < bytes_max {
                 blocks += 1;
                 match compact(&router, candidate, pressure).await {
                     Some(0) => rejected_at = Some(pressure),
@@ -70,13 +70,13 @@ pub async fn compact_blocks(router: Router) {
         if bytes > 0 {
             free_replaced_blocks(&router).await;
         }
-        (previous, last_round) = (current, Instant::now());
+        (previous, last_pass) = (current, Instant::now());
     }
 }
 
 /// The number of bytes that a pass may write, given the current free space.
-pub(crate) fn round_bytes_max(router: &Router) -> u64 {
-    ROUND_BYTES_MAX.min(router.spare_bytes() / 2)
+pub(crate) fn pass_bytes_max(router: &Router) -> u64 {
+    PASS_BYTES_MAX.min(router.spare_bytes() / 2)
 }
 
 fn candidates(router: &Router, pressure: Pressure) -> BTreeSet<Candidate> {

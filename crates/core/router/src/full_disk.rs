@@ -13,7 +13,7 @@ use levada_rpc::RemoteError;
 use levada_types::QueueId;
 use prost::Message as _;
 
-use crate::compaction::{free_replaced_blocks, round_bytes_max, total_bytes};
+use crate::compaction::{free_replaced_blocks, pass_bytes_max, total_bytes};
 use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
 use crate::{PeerRequest, Route, RouteError, Router, method};
 
@@ -124,7 +124,7 @@ async fn trim(router: &Router, route: &Route, written: &mut u64) -> Result<(), R
                 .blocks
                 .stored(id)
                 .is_some_and(|local| count < local.records)
-                && *written < round_bytes_max(router)
+                && *written < pass_bytes_max(router)
                 && let Some(leader) = route.leader()
                 && let Ok(compacted) = records.fetch(leader, id).await
             {

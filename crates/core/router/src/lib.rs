@@ -12,7 +12,7 @@
 
 mod assignment;
 mod catalog;
-mod catalog_rounds;
+mod catalog_leader_loop;
 mod claim_guard;
 mod compaction;
 mod configuration;
@@ -56,7 +56,7 @@ pub mod proto {
 }
 
 pub use catalog::LocalCatalog;
-pub use catalog_rounds::CatalogRounds;
+pub use catalog_leader_loop::CatalogLeaderLoop;
 pub use claim_guard::ClaimGuard;
 pub use compaction::compact_blocks;
 pub use dropped::{DropCounters, DropReason, Dropped};

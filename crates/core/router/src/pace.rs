@@ -223,13 +223,13 @@ mod tests {
         assert_eq!(wanted(&pace), 1, "a single caller never waits");
         pace.gathered(63, 1);
         assert_eq!(wanted(&pace), 32);
-        let mut rounds = 0;
+        let mut iterations = 0;
         while wanted(&pace) > 1 {
             pace.gathered(1, 0);
             assert!(wanted(&pace) < 32);
-            rounds += 1;
+            iterations += 1;
         }
-        assert!(rounds < 60, "{rounds}");
+        assert!(iterations < 60, "{iterations}");
         assert_eq!(pace.wait(false).commands, 1);
     }
 

@@ -262,8 +262,8 @@ mod tests {
     async fn capacity_is_bounded_and_released_after_sending() {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
-        for round in 0..3 {
-            let bytes = [0, OUTBOX_UNIT_BYTES - 1, 16 * 1024 * 1024][round];
+        for iteration in 0..3 {
+            let bytes = [0, OUTBOX_UNIT_BYTES - 1, 16 * 1024 * 1024][iteration];
             let fit = OUTBOX_UNITS / units(bytes) as usize;
             for call in 0..fit {
                 add(&outbox, call as u64, bytes);

@@ -203,9 +203,9 @@ impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
         let encode = || Vec::from_iter(pending.iter().map(|each| self.record(feed, &each.record)));
         let expressions = &self.host.expressions;
         let records = expressions.run_encoding(route.account, bytes, encode).await;
-        let send = |round: Vec<usize>| {
-            let round = round.into_iter().map(|index| records[index].clone());
-            self.host.deliver_batch(&route, round.collect())
+        let send = |wave: Vec<usize>| {
+            let wave = wave.into_iter().map(|index| records[index].clone());
+            self.host.deliver_batch(&route, wave.collect())
         };
         let results = send_in_order(&keys, send).await.into_iter().zip(&pending);
         let retention_ms = u64::from(self.stream.stream.row.retention_hours) * 3_600_000;

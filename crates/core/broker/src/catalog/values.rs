@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use levada_engine::proto::{CatalogError, SetValues, ValueWrite, catalog};
-use levada_router::{CatalogRounds, Change, RouteError, method, unexpected};
+use levada_router::{CatalogLeaderLoop, Change, RouteError, method, unexpected};
 use levada_rpc::Class;
 use levada_types::boxed;
 
@@ -38,8 +38,8 @@ impl Broker {
     }
 
     /// Drives a loop that does cluster-wide work only while this node leads the catalog.
-    pub fn catalog_rounds(&self) -> CatalogRounds {
-        self.router.catalog_rounds()
+    pub fn catalog_leader_loop(&self) -> CatalogLeaderLoop {
+        self.router.catalog_leader_loop()
     }
 
     /// A counter that increases with every change of a value.

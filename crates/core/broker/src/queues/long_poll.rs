@@ -52,8 +52,8 @@ impl Broker {
             let mut notified = pin!(parked.notify.notified());
             notified.as_mut().enable();
             parked.is_claiming = true;
-            let round = self.claim(source, partition_set, options, skip_empty, &mut late);
-            let mut messages = round.await?;
+            let pass = self.claim(source, partition_set, options, skip_empty, &mut late);
+            let mut messages = pass.await?;
             if !messages.is_empty() {
                 return Ok(messages);
             }

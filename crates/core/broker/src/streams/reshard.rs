@@ -243,7 +243,7 @@ mod tests {
         #[test]
         fn resharding_reaches_any_count_from_any_count(from in 1_u32..40, to in 1_u32..40) {
             let mut row = stream(from);
-            let mut rounds = 0;
+            let mut iterations = 0;
             loop {
                 let steps = steps_towards(&row, to);
                 if steps.is_empty() {
@@ -251,8 +251,8 @@ mod tests {
                 }
                 row = settle(with_children(&row, &steps, &[]));
                 prop_assert!(is_whole(&ranges(&row)));
-                rounds += 1;
-                prop_assert!(rounds < 20);
+                iterations += 1;
+                prop_assert!(iterations < 20);
             }
             prop_assert_eq!(ranges(&row), ranges(&stream(to)));
         }

@@ -20,16 +20,16 @@ const PENDING_MAX: usize = 256;
 /// Runs until the process ends.
 #[boxed]
 pub async fn run_topic_reconciler(broker: Broker) {
-    let mut rounds = broker.router.catalog_rounds();
+    let mut leader_loop = broker.router.catalog_leader_loop();
     loop {
         let mut pause = SCAN_INTERVAL;
-        if rounds.begin()
+        if leader_loop.start_iteration()
             && let Err(error) = clean_up(&broker).await
         {
             tracing::warn!(%error, "failed to clean up deleted topics and subscriptions; will retry");
             pause = RETRY_PAUSE;
         }
-        rounds.next(pause).await;
+        leader_loop.next(pause).await;
     }
 }
 

@@ -19,7 +19,7 @@ use super::files::BackupError;
 pub const NO_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
 
 /// The initial pass, and ten repetitions.
-const ROUNDS_MAX: usize = 11;
+const PASSES_MAX: usize = 11;
 /// After this many captures of the catalog, a backup completes with a warning, so that deployments cannot prevent backups.
 const CATALOG_CAPTURES_MAX: usize = 5;
 
@@ -41,7 +41,7 @@ pub struct Captures {
     /// For each partition, the sequence number and the watermarks of its latest capture.
     taken: BTreeMap<u32, (u64, Seen)>,
     turn: u64,
-    round: usize,
+    pass: usize,
     /// Partitions whose capture may lack data that the catalog refers to.
     outdated: BTreeSet<u32>,
     catalog_captures: usize,
@@ -57,8 +57,8 @@ impl Captures {
     }
 
     /// The partitions to capture next; `None` once the captures are consistent and only the catalog remains.
-    pub fn next_round(&mut self) -> Result<Option<BTreeSet<u32>>, BackupError> {
-        let mut numbers = match self.round {
+    pub fn next_pass(&mut self) -> Result<Option<BTreeSet<u32>>, BackupError> {
+        let mut numbers = match self.pass {
             0 => self.before.keys().copied().collect(),
             _ => &self.to_take_again() | &self.outdated,
         };
@@ -66,20 +66,20 @@ impl Captures {
         if numbers.is_empty() {
             return Ok(None);
         }
-        if self.round == ROUNDS_MAX {
+        if self.pass == PASSES_MAX {
             return Err(BackupError::Failed(
                 "cannot take a consistent backup because messages keep moving between \
                  partitions; cancel running message move tasks, or retry when the load is lower"
                     .into(),
             ));
         }
-        self.round += 1;
+        self.pass += 1;
         Ok(Some(numbers))
     }
 
     /// Whether some partitions had to be captured again.
     pub fn is_repeating(&self) -> bool {
-        self.round > 1
+        self.pass > 1
     }
 
     /// Records a capture of a partition, replacing any earlier one.
@@ -108,7 +108,7 @@ impl Captures {
             return true;
         }
         // The new captures get a fresh budget of repetitions.
-        self.round = 1;
+        self.pass = 1;
         false
     }
 
@@ -158,7 +158,7 @@ mod tests {
         let mut captures = Captures::new(before.into());
         let (mut order, has_warned) = (Vec::new(), std::cell::Cell::new(false));
         for version in versions {
-            while let Some(numbers) = captures.next_round().unwrap() {
+            while let Some(numbers) = captures.next_pass().unwrap() {
                 for number in numbers {
                     captures.take(number, Seen::default());
                     order.push(number);

@@ -131,9 +131,9 @@ fn blocks_survive_power_cuts_during_compaction() {
         let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(seed));
         let mut store = open(dir.path(), disk.clone());
         let live = fill(&store, 2);
-        for round in 0..4 {
+        for iteration in 0..4 {
             set_pressure(&store, Pressure::Full);
-            disk.arm(Fault::PowerCut, (seed * 7 + round * 31) % 60);
+            disk.arm(Fault::PowerCut, (seed * 7 + iteration * 31) % 60);
             while store.work() {}
             assert!(!disk.has_power(), "seed {seed}");
             drop(store);

@@ -140,7 +140,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
     const SYNC: Duration = Duration::from_millis(8);
     /// Enough for every average to settle.
-    const ROUNDS: usize = 200;
+    const ITERATIONS: usize = 200;
 
     /// Simulates partitions that each write again after their pause, on a disk whose syncs take `sync`. Returns the end
     /// time, and the mean latency of each partition's last entry.
@@ -153,7 +153,7 @@ mod tests {
         // The partitions start out of phase.
         let mut due: Vec<_> = (0..).zip(pauses).map(|(n, _)| now + n * sync / 2).collect();
         let mut waited = vec![Duration::ZERO; pauses.len()];
-        for _ in 0..ROUNDS {
+        for _ in 0..ITERATIONS {
             let mut queue: Vec<_> = (0..).map(PartitionId).zip(due.iter().copied()).collect();
             queue.sort_by_key(|(_, at)| *at);
             let mut batch = Vec::new();
@@ -237,11 +237,11 @@ mod tests {
         let mut pace = Pace::default();
         let (now, _) = run(&mut pace, MS, &[MS], Instant::now());
         pace.written([], 0, 5_000 * MS, now);
-        (0..ROUNDS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, SYNC, now));
+        (0..ITERATIONS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, SYNC, now));
         assert!(!pace.slowness.is_slow());
-        (0..ROUNDS).for_each(|_| pace.written([], SMALL_BYTES_MAX, SYNC, now));
+        (0..ITERATIONS).for_each(|_| pace.written([], SMALL_BYTES_MAX, SYNC, now));
         assert!(pace.slowness.is_slow());
-        (0..ROUNDS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, MS, now));
+        (0..ITERATIONS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, MS, now));
         assert!(
             !pace.slowness.is_slow(),
             "a fast large batch shows that the disk is fast"

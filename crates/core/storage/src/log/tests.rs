@@ -474,12 +474,12 @@ fn reads_are_correct_during_concurrent_purges_and_rewrites() {
             reads
         });
         // P7 has few old entries, so raft-engine rewrites them. P0 has enough for its files to be recycled immediately.
-        for round in 0..200 {
-            append(&log, P7, round * 10 + 1..round * 10 + 11, 100);
-            append(&log, P0, round * 10 + 1..round * 10 + 11, 32 << 10);
-            log.purge_through(P0, round * 10 + 8);
-            if round > 0 {
-                log.purge_through(P7, round * 10 - 5);
+        for iteration in 0..200 {
+            append(&log, P7, iteration * 10 + 1..iteration * 10 + 11, 100);
+            append(&log, P0, iteration * 10 + 1..iteration * 10 + 11, 32 << 10);
+            log.purge_through(P0, iteration * 10 + 8);
+            if iteration > 0 {
+                log.purge_through(P7, iteration * 10 - 5);
             }
             if reader.is_finished() {
                 break;

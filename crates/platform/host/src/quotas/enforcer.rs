@@ -347,13 +347,13 @@ impl Quotas {
             return true;
         }
         let wait = async {
-            for round in 0_usize.. {
+            for attempt in 0_usize.. {
                 let measured = self.0.measured.notified();
                 let must_wait = {
                     let ledger = self.ledger();
                     // The first measurement may have started before the previous write.
                     ledger.lacks_measurement(owner)
-                        || (round < 2 && ledger.needs_measurement(owner))
+                        || (attempt < 2 && ledger.needs_measurement(owner))
                 };
                 if !must_wait {
                     break;

@@ -64,7 +64,7 @@ impl Monitor {
             let start = Instant::now();
             // A leader without a majority fails here.
             let samples = match broker.catch_up_catalog().await {
-                Ok(()) => Some(round(host, &meter).await),
+                Ok(()) => Some(measure_all(host, &meter).await),
                 Err(_) => None,
             };
             *self.latest() = samples.map(|samples| (Instant::now(), samples));
@@ -74,7 +74,7 @@ impl Monitor {
     }
 }
 
-async fn round(host: &Host, meter: &LagMeter) -> Samples {
+async fn measure_all(host: &Host, meter: &LagMeter) -> Samples {
     let (tables, mut found) = (lease_tables(host.broker(), None), Found::default());
     if !tables.is_empty() {
         let mut finder = Finder::new(host.broker(), meter, None).await;

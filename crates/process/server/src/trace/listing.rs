@@ -16,7 +16,7 @@ use super::notes::{self, note};
 use super::tree::Tree;
 use super::{Request, access, summary};
 
-const ROUNDS_MAX: usize = 8;
+const PASSES_MAX: usize = 8;
 const COUNT_DEFAULT: usize = 20;
 /// The candidates in a pass, if the request's count is lower.
 const CANDIDATES_MIN: usize = 64;
@@ -95,11 +95,11 @@ impl Listing<'_> {
 
     /// Collects more than `count` traces, or all. Returns false if it reached the limit of passes.
     async fn collect(&mut self, count: usize) -> bool {
-        for round in 1..=ROUNDS_MAX {
+        for pass in 1..=PASSES_MAX {
             let (candidates, is_exhausted) = self.select().await;
             let has_hidden = !self.authorize(&candidates).await;
             // Hidden steps may have displaced a node's newer candidates. Later passes accept that, to ensure progress.
-            if has_hidden && !is_exhausted && round <= ROUNDS_MAX / 2 {
+            if has_hidden && !is_exhausted && pass <= PASSES_MAX / 2 {
                 continue;
             }
             let has_remaining = self.summarize(candidates).await;

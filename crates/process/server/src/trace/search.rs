@@ -10,13 +10,13 @@ use prost::Message as _;
 use super::members::Members;
 
 /// Enough for a recursive loop, which ends after 16 invocations.
-const ROUNDS_MAX: usize = 160;
+const PASSES_MAX: usize = 160;
 /// The encoded size of the steps in one pass, from all members. That is about 20,000 steps.
-const ROUND_BYTES_MAX: usize = 4 << 20;
+const PASS_BYTES_MAX: usize = 4 << 20;
 /// The size of the responses in a pass, once a search has collected [`PASS_BYTES_MAX`]. It still reaches the outcome.
-const LATE_ROUND_BYTES_MAX: usize = 256 << 10;
+const LATE_PASS_BYTES_MAX: usize = 256 << 10;
 /// The size at which a search ends.
-const BYTES_MAX: usize = 2 * ROUND_BYTES_MAX;
+const BYTES_MAX: usize = 2 * PASS_BYTES_MAX;
 
 pub(super) struct FoundStep {
     pub(super) step: Step,
@@ -28,7 +28,7 @@ pub(super) struct FoundStep {
 
 pub(super) struct Search<'a, 'b> {
     members: &'a mut Members<'b>,
-    rounds: usize,
+    passes: usize,
     bytes: usize,
     next_order: usize,
     /// The index of each span.
@@ -45,7 +45,7 @@ impl<'a, 'b> Search<'a, 'b> {
     pub(super) async fn run(members: &'a mut Members<'b>, id: &str) -> Self {
         let mut search = Self {
             members,
-            rounds: 0,
+            passes: 0,
             bytes: 0,
             next_order: 0,
             seen: BTreeMap::new(),
@@ -55,7 +55,7 @@ impl<'a, 'b> Search<'a, 'b> {
             lacks_outcomes: false,
         };
         let matches = search
-            .round(Query {
+            .run_pass(Query {
                 id: Some(id.to_ascii_lowercase()),
                 trace: header::trace_id(id).map(Vec::from),
                 ..Query::default()
@@ -94,7 +94,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 return first..self.steps.len();
             }
             level = self
-                .round(Query {
+                .run_pass(Query {
                     spans,
                     ..Query::default()
                 })
@@ -115,7 +115,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 ]
             });
             level = self
-                .round(Query {
+                .run_pass(Query {
                     parents,
                     ..Query::default()
                 })
@@ -124,14 +124,14 @@ impl<'a, 'b> Search<'a, 'b> {
     }
 
     /// Returns the indexes of the new steps.
-    async fn round(&mut self, mut query: Query) -> Range<usize> {
+    async fn run_pass(&mut self, mut query: Query) -> Range<usize> {
         let first = self.steps.len();
-        self.rounds += 1;
-        if self.rounds > ROUNDS_MAX || self.bytes >= BYTES_MAX {
+        self.passes += 1;
+        if self.passes > PASSES_MAX || self.bytes >= BYTES_MAX {
             (self.is_truncated, self.lacks_outcomes) = (true, true);
             return first..first;
         }
-        let bytes_max = (ROUND_BYTES_MAX.saturating_sub(self.bytes)).max(LATE_ROUND_BYTES_MAX);
+        let bytes_max = (PASS_BYTES_MAX.saturating_sub(self.bytes)).max(LATE_PASS_BYTES_MAX);
         query.bytes_max = Some((bytes_max / self.members.all.len()) as u32);
         for (found, node) in self.members.query(query).await {
             self.is_truncated |= found.is_truncated;

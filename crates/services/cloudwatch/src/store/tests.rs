@@ -138,11 +138,13 @@ async fn points_written_during_a_flush_count_once() {
 async fn runs_of_late_points_are_merged() {
     let fixture = Fixture::start().await;
     let owner = fixture.owner();
-    for round in 1..=10_u32 {
-        assert!(put(&owner, "a", 7, 1.0).await && put(&owner, &round.to_string(), 8, 2.0).await);
-        compact(&owner, u64::from(round) * HOUR + 5).await;
+    for iteration in 1..=10_u32 {
+        assert!(
+            put(&owner, "a", 7, 1.0).await && put(&owner, &iteration.to_string(), 8, 2.0).await
+        );
+        compact(&owner, u64::from(iteration) * HOUR + 5).await;
         let next = fixture.owner();
-        assert_eq!(sum(&next, "a").await, f64::from(round));
+        assert_eq!(sum(&next, "a").await, f64::from(iteration));
         assert_eq!(sum(&next, "1").await, 2.0);
         let state = next.lock_journal().await.unwrap().state;
         assert!(state.head().index.runs.len() <= HOUR_RUNS_MAX);

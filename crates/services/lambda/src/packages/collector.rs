@@ -18,19 +18,19 @@ use crate::packages::store::PREFIX;
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Consecutive passes in which a blob must be unchanged and unused. This outlasts any request that is about to refer to
 /// it.
-const GRACE_ROUNDS: u32 = 5;
+const GRACE_PASSES: u32 = 5;
 const PAGE_BLOBS_MAX: u64 = 500;
 
 /// The number of passes for which blobs have been unused, by key and version.
 type Unused = BTreeMap<(String, u64), u32>;
 
 pub(crate) async fn run(broker: &Broker) -> Infallible {
-    let mut rounds = broker.catalog_rounds();
+    let mut leader_loop = broker.catalog_leader_loop();
     let mut by_store = BTreeMap::<u64, Unused>::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let mut previous = std::mem::take(&mut by_store);
-        if !rounds.begin() {
+        if !leader_loop.start_iteration() {
             continue;
         }
         for store in broker.blob_stores(PREFIX) {
@@ -78,8 +78,8 @@ async fn collect(
             let id = (blob.key, blob.version);
             match previous.get(&id).copied().unwrap_or_default() {
                 _ if used.contains(&id.0) => {}
-                rounds @ ..GRACE_ROUNDS => {
-                    unused.insert(id, rounds + 1);
+                passes @ ..GRACE_PASSES => {
+                    unused.insert(id, passes + 1);
                 }
                 _ => {
                     let (key, version) = id;

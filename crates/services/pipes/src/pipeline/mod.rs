@@ -127,8 +127,8 @@ async fn in_order<'a, F: Future<Output = Vec<Outcome>>>(
     send: impl Fn(Vec<&'a Event>) -> F,
 ) -> Vec<Outcome> {
     let keys: Vec<_> = events.iter().map(|event| event.ordering_key()).collect();
-    let results = send_in_order(&keys, |round| {
-        send(round.into_iter().map(|index| events[index]).collect())
+    let results = send_in_order(&keys, |wave| {
+        send(wave.into_iter().map(|index| events[index]).collect())
     })
     .await;
     results
@@ -141,10 +141,9 @@ async fn enrich_chunk(sender: &Sender<'_>, stage: &Stage, events: &[&Event]) -> 
     if stage.kind == Kind::Function {
         return vec![enrich(sender, stage, events.to_vec()).await; events.len()];
     }
-    in_order(events, |round| {
+    in_order(events, |wave| {
         join_all(
-            round
-                .into_iter()
+            wave.into_iter()
                 .map(|event| enrich(sender, stage, vec![event]))
                 .collect::<Vec<_>>(),
         )
@@ -194,7 +193,7 @@ async fn deliver(sender: &Sender<'_>, events: &[&Event]) -> Vec<Outcome> {
 async fn deliver_chunk(sender: &Sender<'_>, events: &[&Event]) -> Vec<Outcome> {
     let stage = &sender.pipe.target;
     if stage.kind != Kind::Function {
-        return in_order(events, |round| sender.send_each(stage, round)).await;
+        return in_order(events, |wave| sender.send_each(stage, wave)).await;
     }
     let fail = |error| Unsettled::Failed(sender.report(stage, error));
     let response = sender.call(stage, events).await;

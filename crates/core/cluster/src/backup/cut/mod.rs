@@ -66,7 +66,7 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
     }
 
     let barrier = rand::random();
-    let first = round(cluster, &by_leader, |partitions| Request::Pause {
+    let first = call_leaders(cluster, &by_leader, |partitions| Request::Pause {
         cut: id,
         barrier,
         pause_ms,
@@ -85,7 +85,7 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
             Some((PartitionId(*number), local.get(number)?.cut_point(*index)))
         })
         .collect();
-    let second = round(cluster, &by_leader, |partitions| Request::Resume {
+    let second = call_leaders(cluster, &by_leader, |partitions| Request::Resume {
         barrier,
         partitions,
     })
@@ -108,7 +108,7 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
 }
 
 /// Sends each leader a request about its partitions.
-async fn round(
+async fn call_leaders(
     cluster: &Cluster,
     by_leader: &BTreeMap<NodeId, Vec<u32>>,
     request: impl Fn(Vec<u32>) -> Request,

@@ -136,9 +136,9 @@ mod tests {
         let (set, mut packs) = (Set(&store), Packs::default());
         let mut state: Vec<u8> = (0..25_000_u32).flat_map(u32::to_le_bytes).collect();
         let mut links = Vec::new();
-        for round in 0..60 {
+        for iteration in 0..60 {
             let previous = load(set, &packs, &links).unwrap();
-            state.insert(round * 1_500, 0xff);
+            state.insert(iteration * 1_500, 0xff);
             links = extend(set, &mut packs, &links, previous, &state).unwrap();
             packs.flush(set).unwrap();
             assert!(links.len() <= LINKS_MAX);

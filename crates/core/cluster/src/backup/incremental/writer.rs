@@ -341,7 +341,7 @@ impl Writer {
         let mut captures = Captures::new(started.partitions);
 
         loop {
-            while let Some(numbers) = captures.next_round()? {
+            while let Some(numbers) = captures.next_pass()? {
                 for number in numbers {
                     let Some(opened) = self.capture(cx, started.run, number)? else {
                         return Ok(None);

@@ -231,15 +231,19 @@ fn synced_blocks_survive_power_cuts() {
     for seed in seeds(24) {
         let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(seed));
         let (mut durable, mut next) = (Vec::new(), 0);
-        for round in 0..5 {
-            let compaction_delay = if round == 2 { Duration::ZERO } else { NEVER };
+        for iteration in 0..5 {
+            let compaction_delay = if iteration == 2 {
+                Duration::ZERO
+            } else {
+                NEVER
+            };
             let stores = Stores::open(dir.path(), &disk, seed % 2 == 0, compaction_delay);
-            durable.retain(|block| round != 2 || block % 2 == 0);
+            durable.retain(|block| iteration != 2 || block % 2 == 0);
             stores
                 .blocks
                 .retain(PARTITION, &durable.iter().copied().map(id).collect());
             stores.check(durable.clone());
-            disk.arm(Fault::PowerCut, 20 + (seed * 7 + round * 31) % 90);
+            disk.arm(Fault::PowerCut, 20 + (seed * 7 + iteration * 31) % 90);
             while stores.store(next, 10) {
                 durable.push(next);
                 next += 1;

@@ -237,7 +237,9 @@ impl Receiver {
         limit: BatchLimit,
         mut permit: Permit,
     ) -> Result<Vec<Lease>, DeliveryError> {
-        let leases = self.round(source, settings, limit, &mut permit).await?;
+        let leases = self
+            .receive_concurrently(source, settings, limit, &mut permit)
+            .await?;
         self.was_empty = leases.is_empty() && !self.was_short;
         if source.is_fifo() {
             return Ok(leases);
@@ -253,7 +255,7 @@ impl Receiver {
             && Instant::now() < all.renew_at
             && let Some(space) = all.space(limit)
             // An error must not discard the messages already received.
-            && let Ok(leases) = self.round(source, settings, space, &mut permit).await
+            && let Ok(leases) = self.receive_concurrently(source, settings, space, &mut permit).await
         {
             leases.into_iter().for_each(|lease| all.append(lease));
         }
@@ -302,7 +304,7 @@ impl Receiver {
     }
 
     /// Makes concurrent receives. It fails only if none of them returned a message.
-    async fn round(
+    async fn receive_concurrently(
         &mut self,
         source: &QueueSource,
         settings: &QueueSettings,

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::Router;
 
 /// Schedules the iterations of a loop whose work only the catalog's leader performs.
-pub struct CatalogRounds {
+pub struct CatalogLeaderLoop {
     router: Router,
     changes: watch::Receiver<u64>,
     leadership: watch::Receiver<u64>,
@@ -18,8 +18,8 @@ pub struct CatalogRounds {
 
 impl Router {
     /// Creates the schedule for one such loop.
-    pub fn catalog_rounds(&self) -> CatalogRounds {
-        CatalogRounds {
+    pub fn catalog_leader_loop(&self) -> CatalogLeaderLoop {
+        CatalogLeaderLoop {
             router: self.clone(),
             changes: self.catalog_changes(),
             leadership: self.leadership_changes(),
@@ -27,10 +27,10 @@ impl Router {
     }
 }
 
-impl CatalogRounds {
+impl CatalogLeaderLoop {
     /// Starts an iteration; any later change triggers the next one. Returns whether this node leads the catalog, and
     /// should therefore do the work.
-    pub fn begin(&mut self) -> bool {
+    pub fn start_iteration(&mut self) -> bool {
         self.changes.mark_unchanged();
         self.leadership.mark_unchanged();
         self.router.catalog().group().leader() == Some(self.router.node())

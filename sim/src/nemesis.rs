@@ -134,7 +134,7 @@ enum Remedy {
     Resume(MachineId),
     Heal,
     Pace(MachineId),
-    Room(MachineId),
+    FreeSpace(MachineId),
     SetClock(MachineId),
     Upgrade(MachineId),
     /// Cuts the power of all machines, and restarts them.
@@ -333,7 +333,7 @@ impl Nemesis {
             }
             Kind::NoSpace => {
                 world.machines[machine].set_free(Some(0));
-                ends_by(Remedy::Room(machine));
+                ends_by(Remedy::FreeSpace(machine));
             }
             // That version would not notice a revert that has just happened.
             Kind::OldVersion if world.ready().is_err() => return Ok(()),
@@ -506,7 +506,7 @@ fn apply(world: &mut World, remedy: Remedy) -> io::Result<()> {
             world.network.heal();
         }
         Remedy::Pace(machine) => world.machines[machine].set_pace(DiskPace::default()),
-        Remedy::Room(machine) => world.machines[machine].set_free(None),
+        Remedy::FreeSpace(machine) => world.machines[machine].set_free(None),
         Remedy::SetClock(machine) => world.machines[machine].set_skew(0),
         Remedy::Upgrade(machine) => {
             world.machines[machine].is_old_version = false;

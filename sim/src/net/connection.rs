@@ -198,12 +198,12 @@ impl AsyncWrite for End {
         if direction.closed {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let room = WINDOW_BYTES.saturating_sub(direction.bytes);
-        if room == 0 {
+        let capacity = WINDOW_BYTES.saturating_sub(direction.bytes);
+        if capacity == 0 {
             direction.writer = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let chunk_bytes = bytes.len().min(room);
+        let chunk_bytes = bytes.len().min(capacity);
         let segment = Segment::Bytes(Bytes::copy_from_slice(&bytes[..chunk_bytes]));
         state.send(self.number, self.side, segment);
         Poll::Ready(Ok(chunk_bytes))

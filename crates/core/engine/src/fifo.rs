@@ -146,12 +146,12 @@ impl FifoQueue {
         visible_at: Timestamp,
         attempt: Option<attempts::Key>,
     ) -> Received {
-        let room = context
+        let capacity = context
             .config
             .in_flight_max
             .saturating_sub(self.flights.len() as u64);
         // At most 10, so it fits.
-        let max = u64::from(messages_max.min(limits::RECEIVE_MESSAGES_MAX)).min(room) as usize;
+        let max = u64::from(messages_max.min(limits::RECEIVE_MESSAGES_MAX)).min(capacity) as usize;
         let mut received = Received::default();
         while received.claimed.len() < max
             && received.dead.len() < DEAD_LETTERS_PER_RECEIVE_MAX

@@ -179,13 +179,13 @@ impl Shard {
             return true;
         }
         let taken = &mut self.taken;
-        let has_room = records_max == 0 || taken.records < records_max;
+        let has_capacity = records_max == 0 || taken.records < records_max;
         let fits = bytes_max == 0 || taken.bytes == 0 || taken.bytes + bytes <= bytes_max;
-        if has_room && fits {
+        if has_capacity && fits {
             taken.records += 1;
             taken.bytes += bytes;
         }
-        has_room && fits
+        has_capacity && fits
     }
 
     /// Expires records, and ends claims of the queues on the stream.

@@ -165,7 +165,7 @@ impl Numbers {
     }
 
     /// Whether another proposal may be sent while the current ones are in flight.
-    fn has_room(&self, overlap: bool) -> bool {
+    fn has_capacity(&self, overlap: bool) -> bool {
         let count = self.in_flight.len();
         let mut flights = self.in_flight.values();
         count == 0
@@ -201,7 +201,7 @@ async fn run(
                     }
                 }
             }
-            has_job = queue.holds(1), if numbers.has_room(overlap) => {
+            has_job = queue.holds(1), if numbers.has_capacity(overlap) => {
                 if !has_job {
                     break;
                 }
@@ -464,16 +464,16 @@ mod tests {
     #[test]
     fn only_bulk_or_overlapping_proposals_are_pipelined() {
         for overlap in [false, true] {
-            assert!(numbers(0, 0).has_room(overlap));
-            assert!(numbers(1, 1).has_room(overlap));
-            assert!(!numbers(2, 1).has_room(overlap));
-            assert!(!numbers(BULK_IN_FLIGHT_MAX, BULK_IN_FLIGHT_MAX).has_room(overlap));
+            assert!(numbers(0, 0).has_capacity(overlap));
+            assert!(numbers(1, 1).has_capacity(overlap));
+            assert!(!numbers(2, 1).has_capacity(overlap));
+            assert!(!numbers(BULK_IN_FLIGHT_MAX, BULK_IN_FLIGHT_MAX).has_capacity(overlap));
         }
         assert!(
-            !numbers(1, 0).has_room(false),
+            !numbers(1, 0).has_capacity(false),
             "new commands join the next proposal"
         );
-        assert!(numbers(1, 0).has_room(true));
+        assert!(numbers(1, 0).has_capacity(true));
         assert!(!Flight::of(&[job(BULK_BYTES / 2), job(1)]).is_bulk());
         assert!(Flight::of(&[job(BULK_BYTES / 2), job(BULK_BYTES / 2)]).is_bulk());
     }

@@ -54,7 +54,7 @@ impl Connections {
     pub(crate) async fn admit<C>(self: Arc<Self>, io: C) -> io::Result<Admitted<C>> {
         let permit = match Arc::clone(&self.permits).try_acquire_owned() {
             Ok(permit) => permit,
-            Err(_all_taken) => self.make_room().await?,
+            Err(_all_taken) => self.evict_and_acquire().await?,
         };
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let closed = CancellationToken::new();
@@ -75,7 +75,7 @@ impl Connections {
         })
     }
 
-    async fn make_room(&self) -> io::Result<OwnedSemaphorePermit> {
+    async fn evict_and_acquire(&self) -> io::Result<OwnedSemaphorePermit> {
         match self.linkless().pop_first() {
             Some((_, oldest)) => oldest.cancel(),
             None => tracing::warn!("the peer port has reached its connection limit"),

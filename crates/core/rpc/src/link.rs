@@ -322,9 +322,9 @@ mod tests {
     use crate::error::Closed;
 
     fn send(link: &Link, call: u64) {
-        let room = link.outbox.try_room(0).expect("capacity");
+        let reservation = link.outbox.try_reserve(0).expect("capacity");
         let frame = frame(call, FrameKind::Call);
-        link.outbox.push(room, frame).expect("open");
+        link.outbox.push(reservation, frame).expect("open");
     }
 
     #[tokio::test]

@@ -22,14 +22,14 @@ pub(crate) struct Ended;
 
 /// Why capacity cannot be reserved: the queue is full, or the link has ended.
 #[derive(Debug)]
-pub(crate) enum NoRoom {
+pub(crate) enum ReserveError {
     Full,
     Ended,
 }
 
 /// Queue capacity reserved for one frame. It is released on drop, unless the frame is pushed.
 #[derive(Debug)]
-pub(crate) struct Room<'a>(SemaphorePermit<'a>);
+pub(crate) struct Reservation<'a>(SemaphorePermit<'a>);
 
 #[derive(Debug, PartialEq, Eq)]
 enum State {
@@ -54,14 +54,14 @@ struct Queued {
 
 #[derive(Debug)]
 pub(crate) struct Outbox {
-    room: Semaphore,
+    capacity: Semaphore,
     queue: Mutex<Queue>,
 }
 
 impl Outbox {
     pub(crate) fn new() -> Self {
         Self {
-            room: Semaphore::new(OUTBOX_UNITS),
+            capacity: Semaphore::new(OUTBOX_UNITS),
             queue: Mutex::new(Queue {
                 frames: VecDeque::new(),
                 waker: None,
@@ -71,28 +71,28 @@ impl Outbox {
     }
 
     /// Reserves capacity for a body of `bytes`. Waiters are served in FIFO order.
-    pub(crate) async fn room(&self, bytes: usize) -> Result<Room<'_>, Ended> {
-        match self.room.acquire_many(units(bytes)).await {
-            Ok(permit) => Ok(Room(permit)),
+    pub(crate) async fn reserve(&self, bytes: usize) -> Result<Reservation<'_>, Ended> {
+        match self.capacity.acquire_many(units(bytes)).await {
+            Ok(permit) => Ok(Reservation(permit)),
             Err(_closed) => Err(Ended),
         }
     }
 
-    pub(crate) fn try_room(&self, bytes: usize) -> Result<Room<'_>, NoRoom> {
-        self.room
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Result<Reservation<'_>, ReserveError> {
+        self.capacity
             .try_acquire_many(units(bytes))
-            .map(Room)
+            .map(Reservation)
             .map_err(|error| match error {
-                tokio::sync::TryAcquireError::NoPermits => NoRoom::Full,
-                tokio::sync::TryAcquireError::Closed => NoRoom::Ended,
+                tokio::sync::TryAcquireError::NoPermits => ReserveError::Full,
+                tokio::sync::TryAcquireError::Closed => ReserveError::Ended,
             })
     }
 
     /// Queues a frame, using its reservation.
-    pub(crate) fn push(&self, room: Room<'_>, frame: Frame) -> Result<(), Ended> {
-        let units = room.0.num_permits();
+    pub(crate) fn push(&self, reservation: Reservation<'_>, frame: Frame) -> Result<(), Ended> {
+        let units = reservation.0.num_permits();
         self.add(Queued { frame, units })?;
-        room.0.forget();
+        reservation.0.forget();
         Ok(())
     }
 
@@ -108,7 +108,7 @@ impl Outbox {
         }
         if queue.frames.len() >= OUTBOX_FRAMES_MAX {
             queue.state = State::Ended;
-            self.room.close();
+            self.capacity.close();
         } else {
             queue.frames.push_back(queued);
         }
@@ -135,7 +135,7 @@ impl Outbox {
     }
 
     fn close(&self, state: State) {
-        self.room.close();
+        self.capacity.close();
         let mut queue = self.lock();
         if queue.state != State::Ended {
             queue.state = state;
@@ -176,7 +176,7 @@ impl Outbox {
             frames.push(queued.frame);
         }
         drop(queue);
-        self.room.add_permits(units);
+        self.capacity.add_permits(units);
         Poll::Ready(Some(Frames { frames, writes: 0 }))
     }
 
@@ -230,8 +230,8 @@ mod tests {
     }
 
     fn add(outbox: &Outbox, call: u64, bytes: usize) {
-        let room = outbox.try_room(bytes).expect("capacity");
-        outbox.push(room, sized(call, bytes)).expect("open");
+        let reservation = outbox.try_reserve(bytes).expect("capacity");
+        outbox.push(reservation, sized(call, bytes)).expect("open");
     }
 
     async fn gather(source: &Source<Outbox>) -> Option<Vec<u64>> {
@@ -268,17 +268,17 @@ mod tests {
             for call in 0..fit {
                 add(&outbox, call as u64, bytes);
             }
-            assert!(matches!(outbox.try_room(bytes), Err(NoRoom::Full)));
-            assert!(outbox.room(bytes).now_or_never().is_none());
+            assert!(matches!(outbox.try_reserve(bytes), Err(ReserveError::Full)));
+            assert!(outbox.reserve(bytes).now_or_never().is_none());
             let mut left = 0;
             while left < fit {
                 left += gather(&source).await.expect("frames").len();
             }
-            assert_eq!(outbox.room.available_permits(), OUTBOX_UNITS);
+            assert_eq!(outbox.capacity.available_permits(), OUTBOX_UNITS);
         }
         // An unused reservation is released.
-        drop(outbox.try_room(9));
-        assert_eq!(outbox.room.available_permits(), OUTBOX_UNITS);
+        drop(outbox.try_reserve(9));
+        assert_eq!(outbox.capacity.available_permits(), OUTBOX_UNITS);
     }
 
     #[tokio::test]
@@ -291,7 +291,7 @@ mod tests {
                 .expect("open");
         }
         assert!(outbox.push_small(frame(0, FrameKind::Cancel)).is_err());
-        assert!(matches!(outbox.try_room(0), Err(NoRoom::Ended)));
+        assert!(matches!(outbox.try_reserve(0), Err(ReserveError::Ended)));
         assert_eq!(gather(&source).await, None);
     }
 
@@ -308,7 +308,7 @@ mod tests {
         let outbox = Arc::new(Outbox::new());
         let source = Source(Arc::clone(&outbox));
         add(&outbox, 1, 1);
-        let waiting = outbox.room(16 * 1024 * 1024);
+        let waiting = outbox.reserve(16 * 1024 * 1024);
         drop(source);
         assert!(waiting.await.is_err());
         let unsent = outbox.end();

@@ -18,7 +18,7 @@ use crate::identity::{Class, Identity};
 use crate::limits::{BODY_BYTES_MAX, DUPLICATE_WARNING_INTERVAL, RELAYS_MAX};
 use crate::link::{Link, NoStream, frame};
 use crate::live::{PeerState, Status};
-use crate::outbox::{NoRoom, Room};
+use crate::outbox::{Reservation, ReserveError};
 use crate::proto::{Frame, FrameKind, Verdict};
 use crate::roster::{Remote, Roster};
 use crate::stream::{StreamReceiver, StreamSender};
@@ -272,7 +272,7 @@ impl Peer {
         }
         let deadline = Instant::now() + timeout;
         let link = self.link(class, deadline).await?;
-        let room = room(&link, class, bytes, deadline).await?;
+        let reservation = reserve(&link, class, bytes, deadline).await?;
         let call = link.next_call();
         let (response, waiting) = link.register_call(call)?;
         let frame = Frame {
@@ -281,7 +281,7 @@ impl Peer {
             body,
             ..frame(call, FrameKind::Call)
         };
-        if link.outbox.push(room, frame).is_err() {
+        if link.outbox.push(reservation, frame).is_err() {
             return Err(CallError::Unreachable { sent: false });
         }
         match timeout_at(deadline, response).await {
@@ -308,7 +308,7 @@ impl Peer {
     ) -> Result<(StreamSender, StreamReceiver), CallError> {
         let deadline = Instant::now() + self.inner.options.dial_timeout;
         let link = self.link(class, deadline).await?;
-        let room = room(&link, class, 0, deadline).await?;
+        let reservation = reserve(&link, class, 0, deadline).await?;
         let call = link.next_call();
         let frame = Frame {
             method,
@@ -319,7 +319,7 @@ impl Peer {
             NoStream::TooMany | NoStream::Taken => CallError::Overloaded,
             NoStream::Ended => CallError::Unreachable { sent: false },
         })?;
-        match link.outbox.push(room, frame) {
+        match link.outbox.push(reservation, frame) {
             Ok(()) => Ok(stream),
             Err(_ended) => Err(CallError::Unreachable { sent: false }),
         }
@@ -371,20 +371,20 @@ impl fmt::Debug for Peer {
 }
 
 /// Reserves queue capacity for a body of `bytes`. Calls of [`Class::Request`] are rejected instead of waiting.
-async fn room(
+async fn reserve(
     link: &Link,
     class: Class,
     bytes: usize,
     deadline: Instant,
-) -> Result<Room<'_>, CallError> {
-    match link.outbox.try_room(bytes) {
-        Ok(room) => return Ok(room),
-        Err(NoRoom::Ended) => return Err(CallError::Unreachable { sent: false }),
-        Err(NoRoom::Full) if class == Class::Request => return Err(CallError::Overloaded),
-        Err(NoRoom::Full) => {}
+) -> Result<Reservation<'_>, CallError> {
+    match link.outbox.try_reserve(bytes) {
+        Ok(reservation) => return Ok(reservation),
+        Err(ReserveError::Ended) => return Err(CallError::Unreachable { sent: false }),
+        Err(ReserveError::Full) if class == Class::Request => return Err(CallError::Overloaded),
+        Err(ReserveError::Full) => {}
     }
-    match timeout_at(deadline, link.outbox.room(bytes)).await {
-        Ok(Ok(room)) => Ok(room),
+    match timeout_at(deadline, link.outbox.reserve(bytes)).await {
+        Ok(Ok(reservation)) => Ok(reservation),
         Ok(Err(_ended)) => Err(CallError::Unreachable { sent: false }),
         Err(_elapsed) => Err(CallError::Overloaded),
     }

@@ -228,8 +228,8 @@ impl Drop for Served {
 }
 
 async fn send(link: &Link, frame: Frame) -> Result<(), Ended> {
-    let room = link.outbox.room(frame.body.len()).await?;
-    link.outbox.push(room, frame)
+    let reservation = link.outbox.reserve(frame.body.len()).await?;
+    link.outbox.push(reservation, frame)
 }
 
 fn flatten(

@@ -42,12 +42,12 @@ impl StreamSender {
         }
         let credit = (self.credit.acquire_many(units(bytes)).await).map_err(|_| Closed::Ended)?;
         let outbox = &self.link.outbox;
-        let room = outbox.room(bytes).await.map_err(|_| Closed::Ended)?;
+        let reservation = outbox.reserve(bytes).await.map_err(|_| Closed::Ended)?;
         let frame = Frame {
             body: item,
             ..frame(self.call, FrameKind::StreamItem)
         };
-        outbox.push(room, frame).map_err(|_| Closed::Ended)?;
+        outbox.push(reservation, frame).map_err(|_| Closed::Ended)?;
         credit.forget();
         Ok(())
     }

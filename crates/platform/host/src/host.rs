@@ -26,7 +26,7 @@ use crate::random;
 use crate::remote::Links;
 use crate::service::{Context, Pending, Response, Service};
 use crate::trace::Tracer;
-use crate::web::memory::{Memory, Room, memory};
+use crate::web::memory::{Memory, RequestBudget, memory};
 
 /// State that the gateway and the services share, and that exists before the node has joined its cluster.
 #[derive(Clone, Debug)]
@@ -256,7 +256,7 @@ impl Host {
             caller,
             protocol: route.protocol,
             request_id: request_id.as_str(),
-            room: Room::new(
+            budget: RequestBudget::new(
                 &budget,
                 &self.process.responses,
                 CONNECTION_RESPONSES_BYTES_MAX,

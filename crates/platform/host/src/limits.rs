@@ -34,7 +34,7 @@ pub const RESPONSES_BYTES_MAX: usize = 256 * 1024 * 1024;
 pub const CONNECTION_RESPONSES_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// How long a request waits for memory before the caller is throttled.
-pub const ANSWER_ROOM_WAIT_MAX: Duration = Duration::from_secs(10);
+pub const MEMORY_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Bytes of a response that are passed to an HTTP/2 connection at a time: one frame. The connection buffers them until
 /// the client reads them, even after the request has ended.

@@ -22,7 +22,7 @@ use crate::prometheus::Page;
 use crate::tags::Taggable;
 use crate::topology::Topology;
 use crate::web::endpoint::{Endpoint, EndpointRequest};
-use crate::web::memory::{Room, Share};
+use crate::web::memory::{RequestBudget, Share};
 use crate::web::response::{self, Frames, HttpResponse};
 use crate::web::transfer::{Transfer, TransferError};
 
@@ -148,7 +148,7 @@ pub struct Context<'a> {
     /// The id that the caller receives in `x-amzn-RequestId`.
     pub request_id: &'a str,
     /// The memory budget for the response.
-    pub room: Room<'a>,
+    pub budget: RequestBudget<'a>,
 }
 
 /// A successful response.
@@ -156,7 +156,7 @@ pub struct Context<'a> {
 pub enum Response {
     /// A complete response. The gateway counts its memory.
     Encoded(Encoded),
-    /// A complete response whose memory the service reserved from [`Context::room`].
+    /// A complete response whose memory the service reserved from [`Context::budget`].
     Reserved(Encoded, Option<Share>),
     /// A stream with its content type.
     Stream(Frames, &'static str),

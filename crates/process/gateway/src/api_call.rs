@@ -12,7 +12,7 @@ use http::request::Parts;
 use hyper::body::Incoming;
 use levada_host::web::body::{self, BodyError};
 use levada_host::web::is_read_only;
-use levada_host::web::memory::{Full, Room, Share};
+use levada_host::web::memory::{Full, RequestBudget, Share};
 use levada_host::web::response::{self, HttpResponse};
 use levada_host::{Caller, Context, Failure, Response, Service, random};
 use levada_types::AccountId;
@@ -40,8 +40,8 @@ pub(crate) struct Client<'a> {
     pub(crate) connection: &'a Connection,
     pub(crate) address: IpAddr,
     pub(crate) terms: Terms,
-    pub(crate) body_room: Room<'a>,
-    pub(crate) response_room: Room<'a>,
+    pub(crate) body_budget: RequestBudget<'a>,
+    pub(crate) response_budget: RequestBudget<'a>,
 }
 
 impl Client<'_> {
@@ -71,7 +71,7 @@ pub(crate) async fn handle(
     head: Parts,
     body: Incoming,
 ) -> HttpResponse {
-    let mut call = Call::new(gateway, &head, client.response_room);
+    let mut call = Call::new(gateway, &head, client.response_budget);
     let claim = gateway.claim(&head).await;
     if call.route.is_streaming(&head) {
         return Box::pin(stream(call, client, &head, body, claim)).await;
@@ -80,7 +80,7 @@ pub(crate) async fn handle(
         call.route.api.body_limit(call.route.action_name())
     });
     let (body, _working_memory) =
-        match body::collect_call(&call.route, &head, body, client.body_room, bytes_max).await {
+        match body::collect_call(&call.route, &head, body, client.body_budget, bytes_max).await {
             Ok(collected) => collected,
             Err(error) => {
                 let error = claim.err().unwrap_or_else(|| body_error(error, bytes_max));
@@ -158,9 +158,9 @@ pub(crate) async fn for_console(
     gateway: &Gateway,
     (head, body): (&Parts, &Bytes),
     caller: Caller,
-    room: Room<'_>,
+    budget: RequestBudget<'_>,
 ) -> HttpResponse {
-    let mut call = Call::new(gateway, head, room);
+    let mut call = Call::new(gateway, head, budget);
     let request = call.route.read(&gateway.apis, head, body);
     call.audit = gateway.audit.as_ref().map(|audit| {
         Box::new(audit.begin(
@@ -188,7 +188,7 @@ struct Call<'a> {
     gateway: &'a Gateway,
     route: Route,
     id: UuidText,
-    room: Room<'a>,
+    budget: RequestBudget<'a>,
     started: Instant,
     audit: Option<Box<Pending>>,
     /// Until it is admitted, the call is counted under the action `unknown`.
@@ -198,12 +198,12 @@ struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    fn new(gateway: &'a Gateway, head: &Parts, room: Room<'a>) -> Self {
+    fn new(gateway: &'a Gateway, head: &Parts, budget: RequestBudget<'a>) -> Self {
         Self {
             gateway,
             route: Route::of(&gateway.apis, head),
             id: random::uuid().text(),
-            room,
+            budget,
             started: Instant::now(),
             audit: None,
             is_admitted: false,
@@ -320,7 +320,7 @@ impl<'a> Call<'a> {
             caller,
             protocol: self.route.protocol,
             request_id: self.id.as_str(),
-            room: self.room,
+            budget: self.budget,
         };
         Ok((host.service_of(self.route.api)?, cx))
     }
@@ -354,7 +354,7 @@ impl<'a> Call<'a> {
             Response::Reserved(encoded, share) => self.respond(encoded, share),
             Response::Encoded(encoded) => {
                 let is_read = READ_PREFIXES.iter().any(|verb| action.starts_with(verb));
-                let share = self.room.admit(encoded.len(), is_read);
+                let share = self.budget.admit(encoded.len(), is_read);
                 self.respond(encoded, share.map_err(|Full| AwsError::throttling())?)
             }
         })
@@ -363,7 +363,7 @@ impl<'a> Call<'a> {
     async fn fail(mut self, failure: Failure) -> HttpResponse {
         let (encoded, error) = failure.encode(&self.route, &self.id);
         // An error can quote a whole request, or return the items of a cancelled transaction.
-        let response = match self.room.admit(encoded.len(), true) {
+        let response = match self.budget.admit(encoded.len(), true) {
             Ok(share) => self.respond(encoded, share),
             Err(Full) => self.respond(
                 self.route

@@ -18,7 +18,7 @@ use crate::limits::{
 };
 use crate::slots::payer;
 use levada_host::quotas::ConnectionPermit;
-use levada_host::web::memory::{Memory, Room, memory};
+use levada_host::web::memory::{Memory, RequestBudget, memory};
 
 /// The `stalled_since` of a connection whose writes are not blocked.
 const NOT_STALLED: u32 = u32::MAX;
@@ -98,13 +98,21 @@ impl Connection {
     }
 
     /// The memory budget for a request body, which also counts against that of the process.
-    pub(crate) const fn body_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
-        Room::new(&self.bodies, process, CONNECTION_BODIES_BYTES_MAX, is_h2)
+    pub(crate) const fn body_budget<'a>(
+        &'a self,
+        process: &'a Memory,
+        is_h2: bool,
+    ) -> RequestBudget<'a> {
+        RequestBudget::new(&self.bodies, process, CONNECTION_BODIES_BYTES_MAX, is_h2)
     }
 
     /// The memory budget for a response, which also counts against that of the process.
-    pub(crate) const fn answer_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
-        Room::new(
+    pub(crate) const fn response_budget<'a>(
+        &'a self,
+        process: &'a Memory,
+        is_h2: bool,
+    ) -> RequestBudget<'a> {
+        RequestBudget::new(
             &self.responses,
             process,
             CONNECTION_RESPONSES_BYTES_MAX,
@@ -226,7 +234,7 @@ impl Connections {
     }
 
     /// Whether another connection from this address is within the limits.
-    pub(crate) fn has_room(&self, from: IpAddr, total_max: usize) -> bool {
+    pub(crate) fn has_capacity(&self, from: IpAddr, total_max: usize) -> bool {
         let table = self.lock();
         let own = table.by_address.get(&payer(from)).copied().unwrap_or(0);
         table.open.len() < total_max && own < connections_per_address(total_max)
@@ -373,16 +381,16 @@ mod tests {
         let connections = Connections::new();
         let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let mut open = Vec::new();
-        while connections.has_room(one, 100) {
+        while connections.has_capacity(one, 100) {
             open.push(connections.enter(one, Terms::default()).0);
         }
         assert_eq!(open.len(), 75);
-        while connections.has_room(other, 100) {
+        while connections.has_capacity(other, 100) {
             open.push(connections.enter(other, Terms::default()).0);
         }
         assert_eq!(connections.len(), 100);
         open.into_iter().for_each(|key| connections.leave(key));
-        assert!(connections.has_room(one, 100) && connections.lock().by_address.is_empty());
+        assert!(connections.has_capacity(one, 100) && connections.lock().by_address.is_empty());
     }
 
     #[test]

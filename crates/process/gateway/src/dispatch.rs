@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::request::Parts;
 use http::{Method, Request, StatusCode};
 use hyper::body::Incoming as IncomingBody;
-use levada_host::web::memory::Room;
+use levada_host::web::memory::RequestBudget;
 use levada_host::web::response::{self, HttpResponse};
 use levada_host::web::{body, is_read_only};
 use levada_wire::{BODY_BYTES_MAX, s3};
@@ -74,8 +74,8 @@ async fn dispatch(
         connection,
         address: peer.ip(),
         terms: connection.terms(),
-        body_room: connection.body_room(&gateway.process.bodies, is_h2),
-        response_room: connection.answer_room(&gateway.process.responses, is_h2),
+        body_budget: connection.body_budget(&gateway.process.bodies, is_h2),
+        response_budget: connection.response_budget(&gateway.process.responses, is_h2),
     };
     if is_s3 {
         return Box::pin(api_call::s3::handle(gateway, client, head, body)).await;
@@ -87,7 +87,7 @@ async fn dispatch(
             source,
             &head,
             body,
-            client.body_room,
+            client.body_budget,
         ))
         .await;
     }
@@ -109,7 +109,7 @@ async fn dispatch(
                     &head,
                     name,
                     body,
-                    client.body_room,
+                    client.body_budget,
                 ))
                 .await
             }
@@ -137,9 +137,9 @@ async fn operate(
     head: &Parts,
     name: &str,
     body: IncomingBody,
-    room: Room<'_>,
+    budget: RequestBudget<'_>,
 ) -> HttpResponse {
-    let Ok(body) = body::collect(body, room, BODY_BYTES_MAX).await else {
+    let Ok(body) = body::collect(body, budget, BODY_BYTES_MAX).await else {
         let rejection =
             response::json_error(StatusCode::BAD_REQUEST, "failed to read the request body");
         return response::closing(rejection);

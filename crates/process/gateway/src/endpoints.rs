@@ -47,8 +47,8 @@ impl Found<'_> {
             head,
             body,
             address: client.address,
-            body_room: client.body_room,
-            response_room: client.response_room,
+            body_budget: client.body_budget,
+            response_budget: client.response_budget,
             authenticator: &SignedRequest {
                 gateway,
                 client,

@@ -224,14 +224,14 @@ impl Port {
     }
 
     fn admit(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, tls: Option<&Arc<Tls>>) {
-        let has_room = self.connections.has_room(peer.ip(), connections_max());
-        let for_health = (!has_room).then(|| self.for_health.take_from_oldest(peer.ip()));
+        let has_capacity = self.connections.has_capacity(peer.ip(), connections_max());
+        let for_health = (!has_capacity).then(|| self.for_health.take_from_oldest(peer.ip()));
         let handshake = tls.map(|tls| {
             let handshake = self.handshakes.take(peer.ip());
             handshake.map(|handshake| (Arc::clone(tls), handshake))
         });
         let is_turned_away = matches!(handshake, Some(None));
-        if !has_room || is_turned_away {
+        if !has_capacity || is_turned_away {
             self.gateway.metrics().connection_rejected();
         }
         if is_turned_away {
@@ -243,7 +243,7 @@ impl Port {
         }
         let terms = Terms {
             is_tls: tls.is_some(),
-            is_for_health: !has_room,
+            is_for_health: !has_capacity,
             local: stream.local_addr().ok(),
         };
         let (key, connection) = self.connections.enter(peer.ip(), terms);

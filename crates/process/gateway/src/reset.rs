@@ -8,7 +8,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
 use hyper::body::Incoming;
 use levada_host::web::body;
-use levada_host::web::memory::Room;
+use levada_host::web::memory::RequestBudget;
 use levada_host::web::response::{self, HttpResponse, TEXT};
 use tokio::time::{sleep, timeout};
 
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     source: Source,
     head: &Parts,
     body: Incoming,
-    room: Room<'_>,
+    budget: RequestBudget<'_>,
 ) -> HttpResponse {
     if let Err(error) = gateway.reject_web_pages(head, "Reset", "deletes all data") {
         return response::closing(response::json_error(StatusCode::FORBIDDEN, &error.message));
@@ -48,7 +48,7 @@ pub(crate) async fn handle(
             )
         };
     }
-    let (Ok(body), (_, false)) = (body::collect(body, room, BODY_BYTES_MAX).await, source) else {
+    let (Ok(body), (_, false)) = (body::collect(body, budget, BODY_BYTES_MAX).await, source) else {
         return response::closing(response::json_error(
             StatusCode::BAD_REQUEST,
             "send the reset to the plain HTTP port, without a body",

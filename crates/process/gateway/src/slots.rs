@@ -51,7 +51,7 @@ impl SlotPool {
         let address = payer(from);
         let mut table = self.lock();
         // Require a lead of two, so that the evicted address still has at least as many slots afterwards.
-        if table.count >= self.max && !table.make_room_for(address, 2) {
+        if table.count >= self.max && !table.evict_for(address, 2) {
             return None;
         }
         Some(self.give(table, address))
@@ -62,7 +62,7 @@ impl SlotPool {
         let address = payer(from);
         let mut table = self.lock();
         if table.count >= self.max {
-            table.make_room_for(address, 0);
+            table.evict_for(address, 0);
         }
         self.give(table, address)
     }
@@ -89,7 +89,7 @@ impl SlotPool {
 
 impl Table {
     /// Evicts the oldest slot of the address with the most, if it has at least `lead` more than `address`.
-    fn make_room_for(&mut self, address: IpAddr, lead: usize) -> bool {
+    fn evict_for(&mut self, address: IpAddr, lead: usize) -> bool {
         let own = self.by_address.get(&address).map_or(0, BTreeMap::len);
         let most = self.by_address.iter().max_by_key(|(_, pool)| pool.len());
         let Some((most, pool)) = most.map(|(most, pool)| (*most, pool)) else {

@@ -93,13 +93,15 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
 }
 
 /// Concatenates the slices into `buffer`, if they fit.
-fn join<'a>(pieces: &[io::IoSlice<'_>], room: &'a mut [u8]) -> Option<&'a [u8]> {
+fn join<'a>(pieces: &[io::IoSlice<'_>], buffer: &'a mut [u8]) -> Option<&'a [u8]> {
     let mut end = 0;
     for piece in pieces {
-        room.get_mut(end..end + piece.len())?.copy_from_slice(piece);
+        buffer
+            .get_mut(end..end + piece.len())?
+            .copy_from_slice(piece);
         end += piece.len();
     }
-    Some(&room[..end])
+    Some(&buffer[..end])
 }
 
 #[cfg(test)]
@@ -109,8 +111,8 @@ mod tests {
     #[test]
     fn slices_are_joined_only_if_they_all_fit() {
         let pieces = [&b"head"[..], b"", b"body"].map(io::IoSlice::new);
-        for room in [8, 9] {
-            assert_eq!(join(&pieces, &mut vec![0; room]), Some(&b"headbody"[..]));
+        for buffer in [8, 9] {
+            assert_eq!(join(&pieces, &mut vec![0; buffer]), Some(&b"headbody"[..]));
         }
         assert_eq!(join(&pieces, &mut [0; 7]), None);
     }

@@ -90,7 +90,8 @@ async fn accept(host: &Host, request: EndpointRequest<'_>) -> Result<bool, Failu
         return Ok(false);
     }
     let failed = |reason: &str| encode(&json!({"Status": "FAILED", "Reason": reason}));
-    let response = match body::collect(request.body, request.body_room, RESPONSE_BYTES_MAX).await {
+    let response = match body::collect(request.body, request.body_budget, RESPONSE_BYTES_MAX).await
+    {
         Ok(body) if is_valid(&body.bytes) => Bytes::copy_from_slice(&body.bytes),
         Ok(_) => failed("Invalid response object."),
         Err(body::BodyError::TooLong) => failed("Response object is too long."),

@@ -36,7 +36,7 @@ impl Service for DynamoDb {
         authorize_account_action(cx, &request)?;
         Ok(Box::pin(async move {
             let encoded = actions::call(cx.host, cx.caller, cx.request_id, request).await?;
-            let share = cx.room.wait_for(encoded.len()).await;
+            let share = cx.budget.wait_for(encoded.len()).await;
             Ok(Response::Reserved(
                 encoded,
                 share.map_err(|_| actions::too_many_reads())?,

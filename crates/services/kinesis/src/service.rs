@@ -49,7 +49,7 @@ impl Service for Kinesis {
                     levada_wire::protocol::event_stream::CONTENT_TYPE,
                 )),
                 actions::ActionResponse::Complete(response, claims) => {
-                    let share = cx.room.wait_for(response.size_hint()).await;
+                    let share = cx.budget.wait_for(response.size_hint()).await;
                     let share = share.map_err(|_| actions::too_many_reads())?;
                     let encoded = response.encode(cx.protocol);
                     claims.hand_over().await;

@@ -77,7 +77,7 @@ pub(crate) async fn serve(
             return closing(response::error(rejection));
         }
     };
-    let body = match body::collect(request.body, request.body_room, PAYLOAD_BYTES_MAX).await {
+    let body = match body::collect(request.body, request.body_budget, PAYLOAD_BYTES_MAX).await {
         Ok(body) => body,
         Err(error) => {
             let status = match error {

@@ -144,7 +144,7 @@ impl Service for S3 {
             let mut payload = Payload::new(paced(transfer.body, pacer), size);
             payload.configure(&request, transfer.verifier)?;
             let response = dispatch(self, cx, &request, payload).await?;
-            let share = cx.room.admit(
+            let share = cx.budget.admit(
                 response.body().size_hint().lower() as usize,
                 is_read_only(&request.method),
             );
@@ -172,7 +172,7 @@ impl Service for S3 {
             host,
             request.head,
             request.body,
-            request.body_room,
+            request.body_budget,
         ))
     }
 

@@ -14,7 +14,7 @@ use levada_host::auth::secrets::is_same;
 use levada_host::delivery::{Grant, Route};
 use levada_host::quotas::QuotaExceeded;
 use levada_host::web::body;
-use levada_host::web::memory::Room;
+use levada_host::web::memory::RequestBudget;
 use levada_host::web::response::{self, HttpResponse};
 use levada_host::{Failure, Host, random};
 use levada_types::limits::MESSAGE_BYTES_MAX;
@@ -32,7 +32,7 @@ pub(crate) async fn serve(
     host: &Host,
     head: &Parts,
     body: Incoming,
-    room: Room<'_>,
+    budget: RequestBudget<'_>,
 ) -> HttpResponse {
     // Stores probe the URL before they use it.
     if head.method != Method::POST {
@@ -46,7 +46,7 @@ pub(crate) async fn serve(
         Ok(is_enforced) => is_enforced,
         Err((status, message)) => return response::closing(response::json_error(status, &message)),
     };
-    let body = match body::collect(body, room, MESSAGE_BYTES_MAX).await {
+    let body = match body::collect(body, budget, MESSAGE_BYTES_MAX).await {
         Ok(body) => body,
         Err(_) => {
             let message =

@@ -80,7 +80,7 @@ impl FanOuts<'_> {
     /// Sends one page, and returns the pause before the next.
     async fn step(&self, pending: &PendingFanOut) -> Result<Duration, RouteError> {
         let broker = self.host.broker();
-        if !broker.has_room_for_page(pending.partition) {
+        if !broker.has_capacity_for_page(pending.partition) {
             return Ok(SHORT_PAUSE);
         }
         let record = broker.fan_out_record(pending).await?;

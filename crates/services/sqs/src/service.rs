@@ -42,12 +42,12 @@ impl Service for Sqs {
             let response = actions::call(cx.host, cx.caller, request, &mut claims).await?;
             let bytes = response.size_hint();
             let mut share = cx
-                .room
+                .budget
                 .wait_for(bytes)
                 .await
                 .map_err(|_| AwsError::throttling())?;
             let encoded = response.encode(cx.protocol, cx.request_id);
-            cx.room.correct(&mut share, bytes, encoded.len());
+            cx.budget.correct(&mut share, bytes, encoded.len());
             claims.hand_over().await;
             Ok(Response::Reserved(encoded, share))
         }))

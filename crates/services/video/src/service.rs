@@ -100,7 +100,7 @@ impl Service for Video {
         request: EndpointRequest<'a>,
     ) -> BoxFuture<'a, HttpResponse> {
         Box::pin(async move {
-            endpoint::serve(host, &self.store, request.head, &request.response_room).await
+            endpoint::serve(host, &self.store, request.head, &request.response_budget).await
         })
     }
 

@@ -46,9 +46,9 @@ impl Batch {
     /// Adds a record if it fits. An empty batch accepts a record of any size.
     pub(crate) fn add(&mut self, record: Record, now: Instant) -> Result<(), Record> {
         let bytes = record.data.len();
-        let has_room = self.records.len() < self.bounds.records
+        let has_capacity = self.records.len() < self.bounds.records
             && self.bytes.saturating_add(bytes) <= self.bounds.bytes;
-        if !has_room && !self.records.is_empty() {
+        if !has_capacity && !self.records.is_empty() {
             self.is_full = true;
             return Err(record);
         }

@@ -192,15 +192,15 @@ impl Sending<'_> {
         let Connection { body, mut acks } = connection;
         let mut heard_at = Instant::now();
         while !*has_ended || !self.waiting.is_empty() {
-            let has_room = self.source.is_live || self.waiting_bytes < WAITING_BYTES_MAX;
+            let has_capacity = self.source.is_live || self.waiting_bytes < WAITING_BYTES_MAX;
             tokio::select! {
-                fragment = reading.fragments.recv(), if has_room && !*has_ended => match fragment {
+                fragment = reading.fragments.recv(), if has_capacity && !*has_ended => match fragment {
                     Some(fragment) => self.take(fragment?),
                     None => *has_ended = true,
                 },
-                room = body.reserve(), if self.sent < self.waiting.len() => match room {
-                    Ok(room) => {
-                        room.send(self.waiting[self.sent].data.clone());
+                permit = body.reserve(), if self.sent < self.waiting.len() => match permit {
+                    Ok(permit) => {
+                        permit.send(self.waiting[self.sent].data.clone());
                         if self.sent == 0 {
                             heard_at = Instant::now();
                         }

@@ -165,8 +165,8 @@ impl Lines {
     }
 
     fn extend(&mut self, chunk: &[u8]) {
-        let room = LINE_BYTES_MAX - self.begun.len();
-        let (taken, left) = chunk.split_at(chunk.len().min(room));
+        let remaining = LINE_BYTES_MAX - self.begun.len();
+        let (taken, left) = chunk.split_at(chunk.len().min(remaining));
         self.begun.extend_from_slice(taken);
         self.left_out += left.len();
     }

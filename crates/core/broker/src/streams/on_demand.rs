@@ -22,7 +22,7 @@ use crate::model::{hash_of, is_open};
 
 const DAY_MS: u64 = 86_400_000;
 /// Capacity is provisioned for this multiple of the load.
-const ROOM: u64 = 2;
+const HEADROOM_FACTOR: u64 = 2;
 /// A day's peak is written to the catalog when it has grown by 1/`PEAK_STEP`.
 const PEAK_STEP: u64 = 8;
 
@@ -41,7 +41,7 @@ impl Rate {
     }
 
     fn is_crowded(self) -> bool {
-        self.per_mille() * ROOM > 1_000
+        self.per_mille() * HEADROOM_FACTOR > 1_000
     }
 }
 
@@ -197,7 +197,8 @@ fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Option<St
 /// The minimum number of shards for the stream's peaks and its warm throughput. As at AWS, a stream that was
 /// provisioned with fewer shards than the on-demand default retains that count until its load grows.
 fn shards_wanted(row: &StreamRow) -> u32 {
-    let shards_for = |rate: u64, of_shard: u64| rate.saturating_mul(ROOM).div_ceil(of_shard);
+    let shards_for =
+        |rate: u64, of_shard: u64| rate.saturating_mul(HEADROOM_FACTOR).div_ceil(of_shard);
     let for_peaks = row.peaks.iter().map(|peak| {
         shards_for(peak.bytes_per_s, SHARD_BYTES_PER_S)
             .max(shards_for(peak.records_per_s, SHARD_RECORDS_PER_S))

@@ -118,7 +118,7 @@ impl Broker {
     }
 
     /// Whether the partition's outbox has capacity for another page. Items for unavailable partitions do not count.
-    pub fn has_room_for_page(&self, partition: PartitionId) -> bool {
+    pub fn has_capacity_for_page(&self, partition: PartitionId) -> bool {
         let group = self.router.leader_group_by_watch(partition);
         let Some(group) = group.filter(|_| self.router.accepts_messages(partition)) else {
             return false;

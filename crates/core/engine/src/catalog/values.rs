@@ -142,7 +142,7 @@ impl Catalog {
     }
 
     /// Whether the catalog has capacity for writes whose new values total `added` bytes.
-    fn has_room(&self, format: Format, writes: &[proto::ValueWrite], added: usize) -> bool {
+    fn has_capacity(&self, format: Format, writes: &[proto::ValueWrite], added: usize) -> bool {
         if !format.has_catalog_reserve() {
             return added == 0 || self.values.bytes + added <= LEGACY_BYTES_MAX;
         }
@@ -184,7 +184,7 @@ impl Catalog {
                 added += size_of(&write.kind, &write.name, value);
             }
         }
-        if !self.has_room(format, &command.writes, added) {
+        if !self.has_capacity(format, &command.writes, added) {
             return Err(CommandError::ValuesFull);
         }
         self.values.version += 1;

@@ -268,13 +268,13 @@ impl ShardQueue {
         let last_hold = Hold::of_last_claim(format, at, visible_at)
             .filter(|_| side == Side::Live && count_max > 0);
         let records = self.side(side);
-        let room = STREAM_QUEUE_IN_FLIGHT_MAX.saturating_sub(records.claims.len());
-        if room == 0 && wanted > 0 {
+        let capacity = STREAM_QUEUE_IN_FLIGHT_MAX.saturating_sub(records.claims.len());
+        if capacity == 0 && wanted > 0 {
             return None;
         }
         let mut claimed = Vec::new();
         let mut at_once = Vec::new();
-        while claimed.len() < wanted.min(room) {
+        while claimed.len() < wanted.min(capacity) {
             let Some((position, history)) = records.pop() else {
                 break;
             };

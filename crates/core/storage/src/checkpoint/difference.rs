@@ -73,10 +73,10 @@ impl Difference {
     pub(super) fn write(&self, db: &Db, tree: &Tree, rows: &[Row]) -> sled::Result<Batch> {
         let mut batches = Batches::to(db, tree);
         for key in &self.removed {
-            batches.room_for(key.len())?.remove(key);
+            batches.batch_for(key.len())?.remove(key);
         }
         for (key, value) in self.changed.iter().filter_map(|at| rows.get(*at)) {
-            let batch = batches.room_for(key.len() + value.len())?;
+            let batch = batches.batch_for(key.len() + value.len())?;
             batch.insert(row::encode_key(key), row::encode_value(key, value));
         }
         Ok(batches.last)
@@ -115,7 +115,7 @@ impl<'a> Batches<'a> {
     }
 
     /// The batch for one more row of `bytes`. If the current one is full, it is written first.
-    fn room_for(&mut self, bytes: usize) -> sled::Result<&mut Batch> {
+    fn batch_for(&mut self, bytes: usize) -> sled::Result<&mut Batch> {
         if self.rows >= BATCH_ROWS_MAX || self.bytes >= BATCH_BYTES_MAX {
             if self.is_first {
                 self.tree.remove(MANIFEST_KEY)?;

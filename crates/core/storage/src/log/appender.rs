@@ -100,8 +100,8 @@ impl Appender {
         }
         if self.unwritten.is_some_and(|from| from < padded_end) {
             if bytes.len() <= SMALL_BYTES_MAX {
-                let room = self.size.saturating_sub(padded_end);
-                padded += room.min(AHEAD_BYTES as u64) as usize / PAGE_BYTES * PAGE_BYTES;
+                let available = self.size.saturating_sub(padded_end);
+                padded += available.min(AHEAD_BYTES as u64) as usize / PAGE_BYTES * PAGE_BYTES;
             }
             self.unwritten = Some(first + padded as u64);
         }

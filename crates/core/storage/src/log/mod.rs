@@ -188,7 +188,7 @@ struct Shared {
     /// Signalled when the writer has work.
     work: Condvar,
     /// Signalled when the queue has space again.
-    room: Condvar,
+    queue_space: Condvar,
     stats: LogStats,
     slowness: Slowness,
     fatal: FatalHook,
@@ -493,7 +493,7 @@ impl LogStore {
         let mut front = shared.front();
         while front.queue_bytes > QUEUE_BYTES_MAX && !shared.dead.load(Ordering::Acquire) {
             front = shared
-                .room
+                .queue_space
                 .wait(front)
                 .unwrap_or_else(PoisonError::into_inner);
         }

@@ -90,7 +90,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         must_shrink: AtomicBool::new(false),
         rewriting: Mutex::new(()),
         work: Condvar::new(),
-        room: Condvar::new(),
+        queue_space: Condvar::new(),
         stats,
         slowness: Slowness::default(),
         fatal: options.fatal,

@@ -301,7 +301,7 @@ fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
         .store(front.memory.cache_bytes() as u64, Relaxed);
     drop(front);
     if was_full {
-        shared.room.notify_all();
+        shared.queue_space.notify_all();
     }
     for op in operations.drain(..) {
         if let Some(done) = op.done {
@@ -318,7 +318,7 @@ fn fail(shared: &Shared, operations: Vec<Operation>, reason: &str) {
         front.queue_bytes = 0;
         std::mem::take(&mut front.queue)
     };
-    shared.room.notify_all();
+    shared.queue_space.notify_all();
     for op in operations.into_iter().chain(queued) {
         if let Some(done) = op.done {
             done(Err(io::Error::other(reason.to_owned())));

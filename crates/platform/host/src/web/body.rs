@@ -12,7 +12,7 @@ use levada_wire::Route;
 use tokio::sync::{Mutex, SemaphorePermit};
 
 use crate::limits::{BODY_READ_MAX, BODY_RESERVE_BYTES_MAX, LINGER_MAX};
-use crate::web::memory::{Full, Room, Share, reserve_working};
+use crate::web::memory::{Full, RequestBudget, Share, reserve_working};
 
 /// Why a body could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct Collected {
 /// the declared length is not charged: bytes count against the budget as they arrive.
 pub async fn collect(
     mut body: Incoming,
-    room: Room<'_>,
+    budget: RequestBudget<'_>,
     longest: usize,
 ) -> Result<Collected, BodyError> {
     if body.is_end_stream() {
@@ -59,7 +59,7 @@ pub async fn collect(
     if announced.is_some_and(|n| n > longest) {
         return Err(BodyError::TooLong);
     }
-    let mut counted = Counted::new(room);
+    let mut counted = Counted::new(budget);
     let first = match at_hand(&mut body).await? {
         Some(bytes) if announced == Some(bytes.len()) => {
             counted.reach(bytes.len())?;
@@ -85,10 +85,10 @@ pub async fn collect_call(
     route: &Route,
     head: &Parts,
     body: Incoming,
-    room: Room<'_>,
+    budget: RequestBudget<'_>,
     longest: usize,
 ) -> Result<(Collected, Option<SemaphorePermit<'static>>), BodyError> {
-    let body = collect(body, room, longest).await?;
+    let body = collect(body, budget, longest).await?;
     let bytes = if head.headers.contains_key(http::header::CONTENT_ENCODING) {
         // A few kilobytes can expand to megabytes. Other tasks run between such bodies, so a burst cannot occupy every thread.
         static DECOMPRESSING: Mutex<()> = Mutex::const_new(());
@@ -110,15 +110,15 @@ pub async fn linger(mut body: Incoming) {
 
 /// The bytes of a body that have been charged to the budget.
 struct Counted<'a> {
-    room: Room<'a>,
+    budget: RequestBudget<'a>,
     share: Option<Share>,
     bytes: usize,
 }
 
 impl<'a> Counted<'a> {
-    const fn new(room: Room<'a>) -> Self {
+    const fn new(budget: RequestBudget<'a>) -> Self {
         Self {
-            room,
+            budget,
             share: None,
             bytes: 0,
         }
@@ -126,10 +126,10 @@ impl<'a> Counted<'a> {
 
     /// Raises the charge to a total of `bytes`.
     fn reach(&mut self, bytes: usize) -> Result<(), Full> {
-        if self.room.is_small(bytes) || bytes == self.bytes {
+        if self.budget.is_small(bytes) || bytes == self.bytes {
             return Ok(());
         }
-        let more = self.room.take(bytes - self.bytes)?;
+        let more = self.budget.take(bytes - self.bytes)?;
         self.bytes = bytes;
         match &mut self.share {
             Some(share) => share.join(more),

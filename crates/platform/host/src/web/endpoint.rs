@@ -9,7 +9,7 @@ use levada_types::Region;
 use levada_wire::AwsError;
 use levada_wire::api::AuditParameters;
 
-use super::memory::Room;
+use super::memory::RequestBudget;
 use crate::auth::caller::Caller;
 
 /// The requests that an endpoint serves. The service authorizes them itself.
@@ -32,9 +32,9 @@ pub struct EndpointRequest<'a> {
     /// The client's address.
     pub address: IpAddr,
     /// The memory budget for the body.
-    pub body_room: Room<'a>,
+    pub body_budget: RequestBudget<'a>,
     /// The memory budget for the response.
-    pub response_room: Room<'a>,
+    pub response_budget: RequestBudget<'a>,
     /// Authenticates this request on demand.
     pub authenticator: &'a dyn Authenticator,
 }

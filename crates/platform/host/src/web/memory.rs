@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use crate::limits::{
-    ANSWER_ROOM_WAIT_MAX, H2_SMALL_BYTES_MAX, SHARD_READS_MAX, SMALL_BYTES_MAX, WAITING_BYTES_MAX,
+    H2_SMALL_BYTES_MAX, MEMORY_WAIT_MAX, SHARD_READS_MAX, SMALL_BYTES_MAX, WAITING_BYTES_MAX,
     WORKING_BYTES_MAX,
 };
 
@@ -30,7 +30,7 @@ static SHARD_READS: Semaphore = Semaphore::const_new(SHARD_READS_MAX);
 
 /// Waits until one more shard read may load records.
 pub async fn reserve_shard_read() -> Result<SemaphorePermit<'static>, Full> {
-    let permit = tokio::time::timeout(ANSWER_ROOM_WAIT_MAX, SHARD_READS.acquire()).await;
+    let permit = tokio::time::timeout(MEMORY_WAIT_MAX, SHARD_READS.acquire()).await;
     permit.ok().and_then(Result::ok).ok_or(Full)
 }
 
@@ -42,7 +42,7 @@ pub async fn reserve_working(bytes: usize) -> Result<Option<SemaphorePermit<'sta
     let permits = u32::try_from(bytes.min(WORKING_BYTES_MAX)).map_err(|_| Full)?;
     // Boxed, to keep the timer out of every request's future.
     match Box::pin(tokio::time::timeout(
-        ANSWER_ROOM_WAIT_MAX,
+        MEMORY_WAIT_MAX,
         WORKING.acquire_many(permits),
     ))
     .await
@@ -73,7 +73,7 @@ pub struct Full;
 
 /// The connection and process budgets from which one request reserves memory.
 #[derive(Clone, Copy, Debug)]
-pub struct Room<'a> {
+pub struct RequestBudget<'a> {
     connection: &'a Memory,
     process: &'a Memory,
     /// The maximum reservation. A larger request is charged this amount.
@@ -81,7 +81,7 @@ pub struct Room<'a> {
     small: usize,
 }
 
-impl<'a> Room<'a> {
+impl<'a> RequestBudget<'a> {
     /// Creates the budget for a connection that may hold `largest` bytes.
     pub const fn new(
         connection: &'a Memory,
@@ -171,7 +171,7 @@ impl<'a> Room<'a> {
                 of_process: take(self.process).await.map_err(|_| Full)?,
             })
         };
-        let taken = tokio::time::timeout(ANSWER_ROOM_WAIT_MAX, both).await;
+        let taken = tokio::time::timeout(MEMORY_WAIT_MAX, both).await;
         taken.unwrap_or(Err(Full))
     }
 }
@@ -183,8 +183,8 @@ mod tests {
     #[test]
     fn reservation_is_limited_by_connection_and_process_budgets() {
         let (one, other, process) = (memory(10), memory(10), memory(15));
-        let one = Room::new(&one, &process, 10, true);
-        let other = Room::new(&other, &process, 10, true);
+        let one = RequestBudget::new(&one, &process, 10, true);
+        let other = RequestBudget::new(&other, &process, 10, true);
         let mut share = one.take(6).unwrap();
         share.join(one.take(4).unwrap());
         assert_eq!(one.take(1).unwrap_err(), Full);
@@ -206,26 +206,26 @@ mod tests {
     #[test]
     fn bytes_above_the_estimate_are_charged() {
         let (connection, process) = (memory(1 << 20), memory(1 << 20));
-        let room = Room::new(&connection, &process, 1 << 20, false);
+        let budget = RequestBudget::new(&connection, &process, 1 << 20, false);
         let mut share = None;
-        room.correct(&mut share, 10, SMALL_BYTES_MAX);
+        budget.correct(&mut share, 10, SMALL_BYTES_MAX);
         assert!(share.is_none());
-        room.correct(&mut share, 10, SMALL_BYTES_MAX + 1);
+        budget.correct(&mut share, 10, SMALL_BYTES_MAX + 1);
         assert_eq!(process.available_permits(), (1 << 20) - SMALL_BYTES_MAX - 1);
-        room.correct(&mut share, SMALL_BYTES_MAX + 1, 100_000);
+        budget.correct(&mut share, SMALL_BYTES_MAX + 1, 100_000);
         assert_eq!(process.available_permits(), (1 << 20) - 100_000);
     }
 
     #[tokio::test(start_paused = true)]
     async fn response_waits_for_memory_until_timeout() {
         let (connection, process) = (memory(1 << 20), memory(1 << 20));
-        let room = Room::new(&connection, &process, 1 << 20, false);
-        assert!(room.wait_for(SMALL_BYTES_MAX).await.unwrap().is_none());
-        let first = room.wait_for(1 << 20).await.unwrap();
-        let (second, ()) = tokio::join!(room.wait_for(1 << 20), async { drop(first) });
+        let budget = RequestBudget::new(&connection, &process, 1 << 20, false);
+        assert!(budget.wait_for(SMALL_BYTES_MAX).await.unwrap().is_none());
+        let first = budget.wait_for(1 << 20).await.unwrap();
+        let (second, ()) = tokio::join!(budget.wait_for(1 << 20), async { drop(first) });
         assert!(second.unwrap().is_some());
-        let held = room.wait_for(1 << 20).await.unwrap();
+        let held = budget.wait_for(1 << 20).await.unwrap();
         assert!(held.is_some());
-        assert_eq!(room.wait_for(1 << 20).await.unwrap_err(), Full);
+        assert_eq!(budget.wait_for(1 << 20).await.unwrap_err(), Full);
     }
 }

@@ -532,9 +532,9 @@ async fn read(
             continue;
         };
         download.has_progressed.store(true, Relaxed);
-        let room = download.bytes_max - read.len();
-        read.extend_from_slice(&data[..data.len().min(room)]);
-        if data.len() > room {
+        let remaining = download.bytes_max - read.len();
+        read.extend_from_slice(&data[..data.len().min(remaining)]);
+        if data.len() > remaining {
             is_whole = false;
             break;
         }

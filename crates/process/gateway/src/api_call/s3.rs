@@ -78,7 +78,7 @@ pub(crate) async fn handle(
     }
     // hyper sends no `100 Continue` for an empty body, after which botocore misreads the connection's next response.
     let mut must_close = body.is_end_stream() && head.headers.contains_key(header::EXPECT);
-    let mut call = Call::new(gateway, &head, client.response_room);
+    let mut call = Call::new(gateway, &head, client.response_budget);
     let mut response = match execute(&mut call, client, &head, &mut body).await {
         Ok(response) => {
             call.record(None).await;

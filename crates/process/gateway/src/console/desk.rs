@@ -241,14 +241,14 @@ impl<'a> Desk<'a> {
             .map_err(|error| ConsoleError::new(500, error.to_string()))?;
         let (head, ()) = inner.into_parts();
         let body = Bytes::from(request.to_string());
-        let room = self
+        let budget = self
             .connection
-            .answer_room(&self.gateway.process.responses, self.is_h2);
+            .response_budget(&self.gateway.process.responses, self.is_h2);
         let called = api_call::for_console(
             self.gateway,
             (&head, &body),
             self.caller(account, region),
-            room,
+            budget,
         );
         let response = Box::pin(called).await;
         let status = response.status().as_u16();

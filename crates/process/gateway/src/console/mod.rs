@@ -153,14 +153,14 @@ pub(crate) async fn handle(
         AuthMode::Enforce => who(gateway, head).await,
         _ => Ok((Session::of(head).unwrap_or_else(Session::of_anybody), None)),
     };
-    let room = connection.body_room(&gateway.process.bodies, is_h2);
+    let budget = connection.body_budget(&gateway.process.bodies, is_h2);
     let longest = if found.is_ok() {
         BODY_BYTES_MAX
     } else {
         SIGN_IN_BYTES_MAX
     };
     let form = if is_form {
-        match body::collect(body, room, longest).await {
+        match body::collect(body, budget, longest).await {
             Ok(form) => Some(form.bytes.clone()),
             Err(_) => {
                 let why = "The form data is incomplete or too large.";

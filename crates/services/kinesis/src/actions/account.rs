@@ -31,7 +31,7 @@ pub(super) async fn describe_limits(
 }
 
 /// Fails if the additional shards would exceed the account's limit on open shards.
-pub(super) fn must_have_room(
+pub(super) fn check_shard_limit(
     caller: &Caller,
     counts: StreamCounts,
     more: u32,

@@ -13,7 +13,7 @@ use super::context::{Context, arn_of, must_be_active, reference_of, reference_to
 use super::list_shards::{check_creation_time, check_same_stream};
 use super::opaque_tokens::Kind;
 use super::pages;
-use super::queues::{self, must_have_room_for_reader};
+use super::queues::{self, check_reader_limit};
 use crate::codec::{
     Consumer, ConsumerArn, ConsumerReference, ConsumerStatus, DeregisterStreamConsumerRequest,
     DescribeStreamConsumerRequest, DescribeStreamConsumerResponse, Empty, KinesisError,
@@ -112,7 +112,7 @@ pub(super) async fn register(
                 format!("Consumer {name} under stream {of} already exists for account {account}."),
             ));
         };
-        must_have_room_for_reader(stream)?;
+        check_reader_limit(stream)?;
         let consumer = format!("{}/consumer/{name}:*", arn_of(stream));
         let permitted =
             cx.host

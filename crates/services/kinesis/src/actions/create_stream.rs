@@ -31,9 +31,9 @@ pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Resu
         return Err(KinesisError::stream_exists(&name, owner).into());
     }
     let counts = cx.broker.stream_counts(owner, region);
-    account::must_have_room(cx.caller, counts, shards)?;
+    account::check_shard_limit(cx.caller, counts, shards)?;
     if on_demand {
-        must_have_room_on_demand(counts)?;
+        check_on_demand_limit(counts)?;
     }
     let megabytes = |rate: i64| u32::try_from(rate).unwrap_or(u32::MAX);
     let row = StreamRow {
@@ -59,7 +59,7 @@ pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Resu
     }
 }
 
-fn must_have_room_on_demand(counts: StreamCounts) -> Result<(), KinesisError> {
+fn check_on_demand_limit(counts: StreamCounts) -> Result<(), KinesisError> {
     if counts.on_demand < ON_DEMAND_STREAMS_MAX as usize {
         return Ok(());
     }

@@ -66,7 +66,7 @@ pub(super) async fn create(
                 "Queues are supported only on data streams in on-demand capacity mode.",
             ));
         }
-        must_have_room_for_reader(stream)?;
+        check_reader_limit(stream)?;
         let mut row = stream.row.clone();
         if row.queues.iter().any(|queue| queue.name == name) {
             return Err(exists(&name, cx));
@@ -273,7 +273,7 @@ pub(super) fn queue_arn(queue: &StreamQueue) -> StreamQueueArn {
 
 /// Fails if the stream has the maximum number of readers. Enhanced fan-out consumers and queues count toward the same
 /// limit.
-pub(super) fn must_have_room_for_reader(stream: &Stream) -> Result<(), KinesisError> {
+pub(super) fn check_reader_limit(stream: &Stream) -> Result<(), KinesisError> {
     let readers = stream.row.consumers.len() + stream.row.queues.len();
     if readers < STREAM_CONSUMERS_MAX {
         return Ok(());

@@ -32,7 +32,7 @@ pub(super) async fn split(cx: &Context<'_>, request: SplitShardRequest) -> Resul
             )));
         }
         let counts = cx.broker.stream_counts(stream.account, &stream.region);
-        account::must_have_room(cx.caller, counts, 1)?;
+        account::check_shard_limit(cx.caller, counts, 1)?;
         Ok(Edit::Reshard(Resharding::Split(shard.number, at)))
     };
     cx.change(&reference_of(&request)?, &edit).await?;
@@ -82,7 +82,7 @@ pub(super) async fn update_shard_count(
         check_target(current, target)?;
         if target > current {
             let counts = cx.broker.stream_counts(stream.account, &stream.region);
-            account::must_have_room(cx.caller, counts, target - current)?;
+            account::check_shard_limit(cx.caller, counts, target - current)?;
         }
         Ok(Edit::ShardCount(target))
     };

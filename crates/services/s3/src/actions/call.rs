@@ -3,7 +3,7 @@
 use levada_engine::proto::BlobCondition;
 use levada_host::auth::access::AccessRequest;
 use levada_host::buckets::BucketActor;
-use levada_host::limits::ANSWER_ROOM_WAIT_MAX;
+use levada_host::limits::MEMORY_WAIT_MAX;
 use levada_host::{Caller, Context};
 use levada_wire::AwsError;
 use tokio::time::timeout;
@@ -91,7 +91,7 @@ impl Call<'_> {
 
     pub(super) async fn reserve_transfer(&self) -> Result<Slot> {
         let acquire = self.service.transfers.acquire(self.cx.caller.account);
-        match timeout(ANSWER_ROOM_WAIT_MAX, acquire).await {
+        match timeout(MEMORY_WAIT_MAX, acquire).await {
             Ok(Ok(slot)) => Ok(slot),
             _ => Err(AwsError::throttling().into()),
         }
@@ -99,7 +99,7 @@ impl Call<'_> {
 
     /// Reserves the memory for reading a body, unless it is small. Authorize the request first, unless that requires the body.
     pub(super) async fn reserve_body(&self, declared_bytes: Option<u64>) -> Result<Option<Slot>> {
-        if declared_bytes.is_some_and(|bytes| self.cx.room.is_small(bytes as usize)) {
+        if declared_bytes.is_some_and(|bytes| self.cx.budget.is_small(bytes as usize)) {
             return Ok(None);
         }
         self.reserve_transfer().await.map(Some)

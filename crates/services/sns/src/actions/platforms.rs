@@ -36,7 +36,7 @@ fn no_endpoint() -> Failure {
 }
 
 /// The error for a full shared store.
-fn no_room() -> Failure {
+fn store_full() -> Failure {
     SnsError::throttled().into()
 }
 
@@ -94,7 +94,7 @@ pub(super) async fn create(
     let name = application_name(&arn);
     let put = cx.broker.put_shared(&kind, &name, value, &Before::Anything);
     match put.await? {
-        PutResult::Full => Err(no_room()),
+        PutResult::Full => Err(store_full()),
         PutResult::Done | PutResult::Changed => Ok(CreatePlatformApplicationResponse {
             platform_application_arn: arn.to_string(),
         }),
@@ -179,7 +179,7 @@ fn to_response(changed: Changed, not_there: fn() -> Failure) -> Result<NoResult,
     match changed {
         Changed::Done | Changed::Same => Ok(NoResult {}),
         Changed::NotThere => Err(not_there()),
-        Changed::Full => Err(no_room()),
+        Changed::Full => Err(store_full()),
     }
 }
 
@@ -242,7 +242,7 @@ pub(super) async fn create_endpoint(
             .put_shared(&kind, &arn.id, value, &Before::Nothing);
         let found = match put.await? {
             PutResult::Done => None,
-            PutResult::Full => return Err(no_room()),
+            PutResult::Full => return Err(store_full()),
             PutResult::Changed => store::endpoint(cx.broker, &arn).await?,
         };
         let endpoint_arn = arn.to_string();

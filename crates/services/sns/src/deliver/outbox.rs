@@ -85,9 +85,9 @@ impl Outbox {
         let now = Duration::from_millis(self.broker.now_ms());
         let entry = entry(entry_info, outbound, not_sent, now);
         let turn = self.turn.acquire().await;
-        if !OutboxStore(&self.broker).has_room().await? {
+        if !OutboxStore(&self.broker).has_capacity().await? {
             let before = now.saturating_sub(RETENTION);
-            OutboxStore(&self.broker).make_room(millis(before)).await?;
+            OutboxStore(&self.broker).evict(millis(before)).await?;
         }
         drop(turn);
         OutboxStore(&self.broker).put(&entry).await
@@ -108,7 +108,7 @@ impl Outbox {
     pub(super) async fn expire(self) {
         loop {
             let before = Duration::from_millis(self.broker.now_ms()).saturating_sub(RETENTION);
-            if let Err(error) = OutboxStore(&self.broker).make_room(millis(before)).await {
+            if let Err(error) = OutboxStore(&self.broker).evict(millis(before)).await {
                 debug!(%error, "failed to delete expired outbox entries; retrying later");
             }
             tokio::time::sleep(EXPIRE_EVERY).await;

@@ -177,7 +177,7 @@ impl OutboxStore<'_> {
 
     /// Deletes entries older than `before_ms` and, if the outbox is full, also the oldest entries.
     #[boxed]
-    pub(crate) async fn make_room(&self, before_ms: u64) -> Result<(), RouteError> {
+    pub(crate) async fn evict(&self, before_ms: u64) -> Result<(), RouteError> {
         let Some(table) = InternalTable::open(self.0, TABLE_NAME).await? else {
             return Ok(());
         };
@@ -204,7 +204,7 @@ impl OutboxStore<'_> {
 
     /// Whether the outbox has capacity for another entry.
     #[boxed]
-    pub(crate) async fn has_room(&self) -> Result<bool, RouteError> {
+    pub(crate) async fn has_capacity(&self) -> Result<bool, RouteError> {
         match InternalTable::open(self.0, TABLE_NAME).await? {
             Some(table) => Ok(!Self::holds(&table, ENTRIES_MAX, BYTES_MAX).await?),
             None => Ok(true),

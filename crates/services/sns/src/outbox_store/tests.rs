@@ -46,7 +46,7 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     assert!(lines(&store).await.is_empty());
     assert_eq!((store.last().await, get(1).await), (Ok(None), None));
     store
-        .make_room(9)
+        .evict(9)
         .await
         .expect("eviction from a missing table succeeds");
 
@@ -65,7 +65,7 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     assert_eq!(store.get("lines").await, Ok(None));
 
     // Old entries are deleted with their chunks.
-    store.make_room(20).await.expect("a leader");
+    store.evict(20).await.expect("a leader");
     assert_eq!(
         (lines(&store).await, get(2).await),
         (vec!["line 1".to_owned()], None)
@@ -74,9 +74,9 @@ async fn entries_are_stored_once_in_order_and_oldest_are_evicted() {
     // After 50 MiB of writes, only the newest entries remain.
     let full = 200;
     for id in 10..10 + full {
-        if !store.has_room().await.expect("a leader") {
-            store.make_room(0).await.expect("a leader");
-            assert!(store.has_room().await.expect("a leader"));
+        if !store.has_capacity().await.expect("a leader") {
+            store.evict(0).await.expect("a leader");
+            assert!(store.has_capacity().await.expect("a leader"));
         }
         put(entry(id, 100 + id, vec![7; 256 * KIB])).await;
     }

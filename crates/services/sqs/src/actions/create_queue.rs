@@ -38,7 +38,7 @@ pub(super) async fn create(
     encryption::check_wanted(cx.host, &attributes)?;
     policy::check(attributes.policy.as_deref())?;
     redrive::check(cx, &cx.caller.queue_arn(name.clone()), &attributes).await?;
-    check_room(cx, &name)?;
+    check_queue_quota(cx, &name)?;
     let mut command = CreateQueue {
         account: cx.caller.account.to_string(),
         region: cx.caller.region.to_string(),
@@ -69,7 +69,7 @@ pub(super) async fn create(
 
 /// Rejects a new queue if the account has reached its queue limit. Not enforced for unauthenticated callers, which
 /// could simply use another account.
-fn check_room(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError> {
+fn check_queue_quota(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError> {
     let (caller, account) = (cx.caller, cx.caller.account);
     let is_known = || {
         let key = (account, caller.region.clone(), name.clone());

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_host::limits::CONNECTION_RESPONSES_BYTES_MAX;
-use levada_host::web::memory::{Memory, Room, Share, memory};
+use levada_host::web::memory::{Memory, RequestBudget, Share, memory};
 use levada_host::web::response::{self, FrameSender, Frames};
 use levada_host::{Failure, Host};
 use levada_media::mp4::Clip;
@@ -53,16 +53,16 @@ pub(crate) async fn clip(
     let (clip, fragments, shares) = build_tables(
         &recording,
         fragments,
-        &room(&own, &process),
-        &room(&tables, &process),
+        &request_budget(&own, &process),
+        &request_budget(&tables, &process),
     )
     .await?;
     let (sender, frames) = response::frames(QUEUED_PIECES_MAX);
     tokio::spawn(async move {
         let _reservations = (permit, shares);
-        let room = room(&own, &process);
+        let budget = request_budget(&own, &process);
         let sent = tokio::select! {
-            sent = send(&recording, &clip, &fragments, &room, &sender) => sent,
+            sent = send(&recording, &clip, &fragments, &budget, &sender) => sent,
             _ = revoked => None,
         };
         if sent.is_none() {
@@ -72,16 +72,16 @@ pub(crate) async fn clip(
     Ok(frames)
 }
 
-fn room<'a>(own: &'a Memory, process: &'a Memory) -> Room<'a> {
-    Room::new(own, process, CONNECTION_RESPONSES_BYTES_MAX, false)
+fn request_budget<'a>(own: &'a Memory, process: &'a Memory) -> RequestBudget<'a> {
+    RequestBudget::new(own, process, CONNECTION_RESPONSES_BYTES_MAX, false)
 }
 
 /// Builds the MP4 sample tables, and returns the fragments that they cover. The clip ends where the codecs change.
 async fn build_tables(
     recording: &Recording,
     mut fragments: Vec<Fragment>,
-    room: &Room<'_>,
-    tables: &Room<'_>,
+    budget: &RequestBudget<'_>,
+    tables: &RequestBudget<'_>,
 ) -> Result<(Clip, Vec<Fragment>, Vec<Share>), Failure> {
     let (mut frames, mut shares) = (0, Vec::new());
     let mut headers = HeaderCache::new(recording);
@@ -104,7 +104,7 @@ async fn build_tables(
                 previous.duration_ms
             };
         }
-        let loaded = read(recording, fragment, &tracks.header, room).await?;
+        let loaded = read(recording, fragment, &tracks.header, budget).await?;
         frames += loaded.frames.len();
         if frames > FRAMES_MAX {
             let message = format!(
@@ -129,14 +129,16 @@ async fn send(
     recording: &Recording,
     clip: &Clip,
     fragments: &[Fragment],
-    room: &Room<'_>,
+    budget: &RequestBudget<'_>,
     sender: &FrameSender,
 ) -> Option<()> {
     send_pieces(sender, &clip.head()).await?;
     let mut headers = HeaderCache::new(recording);
     for fragment in fragments {
         let tracks = headers.of(fragment).await.ok()?;
-        let loaded = read(recording, fragment, &tracks.header, room).await.ok()?;
+        let loaded = read(recording, fragment, &tracks.header, budget)
+            .await
+            .ok()?;
         let mut data = bytes::BytesMut::new();
         for frame in clip.data(&loaded.frames) {
             data.extend_from_slice(&frame);

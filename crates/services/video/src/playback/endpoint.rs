@@ -11,7 +11,7 @@
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
 use levada_host::signed_tokens::Kind as Token;
-use levada_host::web::memory::Room;
+use levada_host::web::memory::RequestBudget;
 use levada_host::web::response::{self, HttpResponse};
 use levada_host::{Failure, Host, clock, random};
 use levada_media::hls::master_playlist;
@@ -35,10 +35,10 @@ pub(crate) async fn serve(
     host: &Host,
     store: &Store,
     head: &Parts,
-    room: &Room<'_>,
+    budget: &RequestBudget<'_>,
 ) -> HttpResponse {
     let request_id = random::uuid().text();
-    let mut response = match respond(host, store, head, room).await {
+    let mut response = match respond(host, store, head, budget).await {
         Ok(response) => response,
         Err(failure) => {
             let error = failure.into_aws("GetHLSMediaPlaylist", &request_id);
@@ -79,7 +79,7 @@ async fn respond(
     host: &Host,
     store: &Store,
     head: &Parts,
-    room: &Room<'_>,
+    budget: &RequestBudget<'_>,
 ) -> Result<HttpResponse, Failure> {
     host.started().await;
     let signer = host.token_signer();
@@ -96,7 +96,7 @@ async fn respond(
     host.quotas
         .admit_endpoint_request(account, 0)
         .map_err(|exceeded| exceeded.error("kinesisvideo", file))?;
-    let mut response = serve_file(host, store, head, room, session, file).await?;
+    let mut response = serve_file(host, store, head, budget, session, file).await?;
     response::meter(&mut response, &host.quotas, account);
     Ok(response)
 }
@@ -105,7 +105,7 @@ async fn serve_file(
     host: &Host,
     store: &Store,
     head: &Parts,
-    room: &Room<'_>,
+    budget: &RequestBudget<'_>,
     session: Session,
     file: &str,
 ) -> Result<HttpResponse, Failure> {
@@ -140,7 +140,7 @@ async fn serve_file(
                 let tracks = signer.sign(Token::VideoTracks, init);
                 format!("getMP4InitFragment.mp4?Tracks={tracks}")
             };
-            let (playlist, share) = session.playlist(&recording, &init_uri, room).await?;
+            let (playlist, share) = session.playlist(&recording, &init_uri, budget).await?;
             Ok(response::holding(
                 page(PLAYLIST, playlist.text(), NO_STORE),
                 Some(share),
@@ -154,7 +154,7 @@ async fn serve_file(
             let fragment = fragment.filter(|fragment| session.may_play(fragment));
             let fragment = fragment.ok_or_else(no_fragments)?;
             let tracks = HeaderCache::new(&recording).of(&fragment).await?;
-            let loaded = read(&recording, &fragment, &tracks.header, room).await?;
+            let loaded = read(&recording, &fragment, &tracks.header, budget).await?;
             let number = u32::try_from(fragment.position % (1 << 32)).unwrap_or(1);
             let segment =
                 media_segment(&tracks.codecs, &loaded.frames, fragment.producer_ms, number);

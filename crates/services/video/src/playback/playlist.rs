@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use levada_host::web::memory::{Full, Room, Share};
+use levada_host::web::memory::{Full, RequestBudget, Share};
 use levada_host::{Failure, clock};
 use levada_media::hls::{MediaPlaylist, Segment};
 use levada_media::matroska::{Frame, Header, frames};
@@ -115,13 +115,13 @@ pub(crate) async fn read(
     recording: &Recording,
     fragment: &Fragment,
     header: &Header,
-    room: &Room<'_>,
+    budget: &RequestBudget<'_>,
 ) -> Result<LoadedFragment, Failure> {
     let bytes = usize::try_from(fragment.bytes).unwrap_or(usize::MAX);
     let needed = bytes
         .saturating_mul(2)
         .saturating_add(fragment.frames as usize * BYTES_PER_FRAME);
-    let share = room.wait_for(needed).await.map_err(memory_exhausted)?;
+    let share = budget.wait_for(needed).await.map_err(memory_exhausted)?;
     let mut data = BytesMut::with_capacity(bytes);
     let mut parts = recording.parts(fragment);
     while let Some(part) = parts.next().await.map_err(read_error)? {
@@ -202,9 +202,9 @@ impl Session {
         &self,
         recording: &Recording,
         init_uri: &(dyn Fn(&[u8]) -> String + Sync),
-        room: &Room<'_>,
+        budget: &RequestBudget<'_>,
     ) -> Result<(MediaPlaylist, Share), Failure> {
-        let mut share = room.take(0).map_err(memory_exhausted)?;
+        let mut share = budget.take(0).map_err(memory_exhausted)?;
         let Window {
             fragments,
             has_ended,
@@ -220,7 +220,7 @@ impl Session {
                 _ => init_uri(&tracks.init),
             };
             // Each segment has its own copy of the URI, which can be tens of kilobytes.
-            let reserved = room.take(2 * (init_uri.len() + size_of::<Segment>()));
+            let reserved = budget.take(2 * (init_uri.len() + size_of::<Segment>()));
             share.join(reserved.map_err(playlist_too_large)?);
             init = Some((tracks, init_uri.clone()));
             let is_discontinuous = match self.discontinuity_mode {

@@ -54,8 +54,8 @@ impl Table {
             }
             return out;
         }
-        let room = size.height.saturating_sub(3).max(1);
-        let shown: Vec<Vec<Value>> = self.rows.iter().rev().take(room).cloned().collect();
+        let visible_rows = size.height.saturating_sub(3).max(1);
+        let shown: Vec<Vec<Value>> = self.rows.iter().rev().take(visible_rows).cloned().collect();
         let count = self.rows.iter().count();
         self.widen(columns, shown.iter());
         let widths = self.fitting(size);

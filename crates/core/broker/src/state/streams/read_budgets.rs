@@ -55,9 +55,9 @@ impl ReadBudgets {
         }
         let spent = all.entry(log).or_default();
         spent.begin(second);
-        let has_room = spent.calls < SHARD_READS_PER_S && spent.bytes < SHARD_READ_BYTES_PER_S;
-        spent.calls += u32::from(has_room);
-        has_room
+        let is_allowed = spent.calls < SHARD_READS_PER_S && spent.bytes < SHARD_READ_BYTES_PER_S;
+        spent.calls += u32::from(is_allowed);
+        is_allowed
     }
 
     /// Counts the bytes of a response.

@@ -63,14 +63,14 @@ impl<'a> Desk<'a> {
                 .check_deployment(&head, action)
                 .map_err(|error| ConsoleError::new(403, error.message))?;
         }
-        let room = self
+        let budget = self
             .connection
-            .answer_room(&self.gateway.process.responses, self.is_h2);
+            .response_budget(&self.gateway.process.responses, self.is_h2);
         let call = api_call::for_console(
             self.gateway,
             (&head, &body),
             self.api_caller(account, region),
-            room,
+            budget,
         );
         let (parts, content) = Box::pin(call).await.into_parts();
         let content = content

@@ -124,12 +124,13 @@ pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe
         let mut interval = CHECK_INTERVAL;
         match probe(&dir) {
             Ok(found) => {
-                let room = space.judge(found);
-                let was = router.shared.disk_full.swap(!room, Ordering::Relaxed);
+                let has_space = space.judge(found);
+                let was = router.shared.disk_full.swap(!has_space, Ordering::Relaxed);
                 let unwritten = router.records().blocks.unwritten_bytes() as u64;
-                router
-                    .limit_replication(!room && found.free_bytes < LAST_RESERVE_BYTES + unwritten);
-                let pressure = match (room, found.free_bytes < LOW_SPACE_BYTES) {
+                router.limit_replication(
+                    !has_space && found.free_bytes < LAST_RESERVE_BYTES + unwritten,
+                );
+                let pressure = match (has_space, found.free_bytes < LOW_SPACE_BYTES) {
                     (false, _) => Pressure::Full,
                     (true, true) => Pressure::Low,
                     (true, false) => Pressure::None,
@@ -142,8 +143,8 @@ pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe
                 if pressure != Pressure::None {
                     interval = LOW_SPACE_INTERVAL;
                 }
-                if was == room {
-                    if room {
+                if was == has_space {
+                    if has_space {
                         tracing::info!("disk space is available again");
                     } else {
                         tracing::error!(

@@ -85,7 +85,7 @@ impl Changes {
         match &self.state {
             State::Rest(until) => {
                 if now_ms >= *until && !self.ends {
-                    self.begin(world);
+                    self.start_operation(world);
                 }
             }
             State::Requested(done, step) => {
@@ -125,7 +125,7 @@ impl Changes {
         self.state = State::Rest(now_ms + self.random.within(PAUSE_MS));
     }
 
-    fn begin(&mut self, world: &World) {
+    fn start_operation(&mut self, world: &World) {
         let members: Vec<MachineId> = world.members.iter().copied().collect();
         let who = members[self.random.index(members.len())];
         let name = address(who).to_string();

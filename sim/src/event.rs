@@ -12,7 +12,7 @@ use crate::topic_event::TopicEvent;
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
     /// A producer starts or retries a send.
-    SendBegun {
+    SendStarted {
         /// The queue's name.
         queue: &'static str,
         /// The message number.
@@ -41,7 +41,7 @@ pub(crate) enum Event {
         /// The queue's name.
         queue: &'static str,
         /// When the request was sent.
-        begun_ms: u64,
+        started_ms: u64,
         /// When the response arrived.
         at_ms: u64,
         /// The visibility timeout. It starts at some time between the request and the response.
@@ -50,7 +50,7 @@ pub(crate) enum Event {
         deliveries: Vec<Delivery>,
     },
     /// A consumer starts a delete.
-    DeleteBegun {
+    DeleteStarted {
         /// The queue's name.
         queue: &'static str,
         /// The message to delete.

@@ -11,7 +11,7 @@ pub(crate) const FIRST_COUNTER: u64 = 1;
 #[derive(Clone, Debug)]
 pub(crate) enum LeaseEvent {
     /// A worker sends a request.
-    Begun {
+    Started {
         /// The call number.
         call: u64,
         /// The request.

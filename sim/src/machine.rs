@@ -31,7 +31,7 @@ use crate::stepped::Stepped;
 use crate::trace::{self, Trace, event};
 
 /// The true wall-clock time at the start of the simulation.
-const WALL_BEGIN_MS: u64 = 1_767_225_600_000;
+const WALL_START_MS: u64 = 1_767_225_600_000;
 /// Small, so that log files are rotated, purged and read back.
 const LOG_FILE_BYTES: u64 = 256 << 10;
 /// Large enough for several linked blocks.
@@ -549,5 +549,5 @@ impl Machine {
 
 /// What a correct wall clock shows now.
 pub(crate) fn true_time() -> Timestamp {
-    Timestamp::from_millis(WALL_BEGIN_MS + trace::now_ms())
+    Timestamp::from_millis(WALL_START_MS + trace::now_ms())
 }

@@ -229,7 +229,7 @@ fn live(
     let scenario = destinations.map(|destinations| Scenario::start(world, destinations, fault_ms));
     match &scenario {
         Some(scenario) => until_ok(world, nemesis, None, |_| scenario.check_created())?,
-        None => workload::begin(&world.shared, &world.clients),
+        None => workload::start(&world.shared, &world.clients),
     }
     // A backup would read the blocks that only the scrubber may find.
     let scrubs = options.workload == Workload::Scrub;

@@ -38,7 +38,7 @@ fn parse(line: &str) -> Option<Report> {
 
 /// Runs all requested seeds.
 pub(crate) fn run_all(args: &Args) -> ExitCode {
-    let begun = Instant::now();
+    let started = Instant::now();
     let (first, count) = args.seed.map_or((args.first, args.seeds), |seed| (seed, 1));
     let next = AtomicU64::new(first);
     let (done, failed) = (AtomicU64::new(0), AtomicU64::new(0));
@@ -86,7 +86,7 @@ pub(crate) fn run_all(args: &Args) -> ExitCode {
     });
     let failed = failed.load(Ordering::Relaxed);
     let simulated_secs = simulated_ms.load(Ordering::Relaxed) as f64 / 1e3;
-    let took = begun.elapsed().as_secs_f64();
+    let took = started.elapsed().as_secs_f64();
     println!(
         "{} seeds, {failed} failed; {simulated_secs:.0} s simulated in {took:.0} s, {:.0} a second",
         done.load(Ordering::Relaxed),
@@ -141,9 +141,9 @@ fn shared_options(args: &Args) -> Vec<String> {
 
 /// Runs one seed, twice if determinism is checked.
 fn run_one(args: &Args, seed: u64) -> Result<(Report, Duration), String> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let report = run_child(args, seed)?;
-    let took = begun.elapsed();
+    let took = started.elapsed();
     if args.check_determinism {
         let again = run_child(args, seed)?;
         if (again.hash, again.simulated_ms) != (report.hash, report.simulated_ms) {

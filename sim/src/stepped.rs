@@ -10,8 +10,8 @@ use tokio::time::Instant;
 /// A single-threaded tokio runtime with a stopped clock.
 pub(crate) struct Stepped {
     runtime: Runtime,
-    begun: Instant,
-    begun_ms: u64,
+    started: Instant,
+    started_ms: u64,
 }
 
 impl Stepped {
@@ -21,16 +21,16 @@ impl Stepped {
             .enable_time()
             .start_paused(true)
             .build()?;
-        let begun = runtime.block_on(async { Instant::now() });
+        let started = runtime.block_on(async { Instant::now() });
         Ok(Self {
             runtime,
-            begun,
-            begun_ms: now_ms,
+            started,
+            started_ms: now_ms,
         })
     }
 
     fn at(&self, now_ms: u64) -> Instant {
-        self.begun + Duration::from_millis(now_ms.saturating_sub(self.begun_ms))
+        self.started + Duration::from_millis(now_ms.saturating_sub(self.started_ms))
     }
 
     /// Runs the tasks until `now_ms`. Each timer fires at its own deadline.

@@ -8,7 +8,7 @@ use crate::net::MachineId;
 #[derive(Clone, Debug)]
 pub(crate) enum StreamEvent {
     /// A producer starts or retries a put.
-    PutBegun {
+    PutStarted {
         /// The records, in request order.
         records: Vec<Sent>,
     },
@@ -56,7 +56,7 @@ pub(crate) enum StreamEvent {
         /// The shard's number.
         shard: u32,
         /// When the request was sent.
-        begun_ms: u64,
+        started_ms: u64,
         /// The requested timestamp, on the cluster's clock.
         since_ms: Option<u64>,
         /// The first position that may be read.

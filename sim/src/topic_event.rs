@@ -6,7 +6,7 @@ use levada_types::PartitionId;
 #[derive(Clone, Debug)]
 pub(crate) enum TopicEvent {
     /// A client starts a subscribe, or retries one that got no response.
-    SubscribeBegun {
+    SubscribeStarted {
         /// The queue to subscribe.
         queue: &'static str,
     },
@@ -20,7 +20,7 @@ pub(crate) enum TopicEvent {
         filter: Filter,
     },
     /// A client starts to change a subscription's filter. It retries until it succeeds.
-    FilterBegun {
+    SetFilterStarted {
         /// The subscription's number.
         subscription: u64,
         /// The new filter.
@@ -32,7 +32,7 @@ pub(crate) enum TopicEvent {
         subscription: u64,
     },
     /// A client starts an unsubscribe. It retries until it succeeds.
-    UnsubscribeBegun {
+    UnsubscribeStarted {
         /// The subscription's number.
         subscription: u64,
     },
@@ -42,7 +42,7 @@ pub(crate) enum TopicEvent {
         subscription: u64,
     },
     /// A publisher starts or retries a publish.
-    PublishBegun {
+    PublishStarted {
         /// The message number. On a FIFO topic it is also the deduplication ID.
         number: u64,
         /// The topic's name.

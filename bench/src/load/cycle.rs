@@ -78,7 +78,7 @@ impl<'a> Cycle<'a> {
     /// Runs one cycle. A cycle that starts before `from` is not counted.
     async fn turn(&mut self, connection: &mut Connection, from: Instant) -> Result<(), CallError> {
         send::stamp(&mut self.send, self.plan);
-        let began = Instant::now();
+        let started = Instant::now();
         connection.call(self.send.bytes()).await?;
         let sent = Instant::now();
         let response = connection.call(self.receive.bytes()).await?;
@@ -91,8 +91,8 @@ impl<'a> Cycle<'a> {
         let request = delete_batch(&self.plan.endpoints[0], &self.url, &messages);
         let deleting = Instant::now();
         connection.call(&request).await?;
-        if began >= from {
-            record(&mut self.histograms[0], sent - began);
+        if started >= from {
+            record(&mut self.histograms[0], sent - started);
             record(&mut self.histograms[1], received - sent);
             record(&mut self.histograms[2], deleting.elapsed());
         }

@@ -44,7 +44,7 @@ pub(crate) async fn run(
 ) -> Result<Drained, CallError> {
     let (records, bytes) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let mut readers = JoinSet::new();
-    let began = Instant::now();
+    let started = Instant::now();
     for (index, shard) in shards.iter().enumerate() {
         let endpoint = plan.endpoint(index).to_owned();
         let (stream, shard) = (plan.queue.clone(), shard.clone());
@@ -73,7 +73,7 @@ pub(crate) async fn run(
     Ok(Drained {
         records: records.load(Ordering::Relaxed),
         response_bytes: bytes.load(Ordering::Relaxed),
-        time: began.elapsed(),
+        time: started.elapsed(),
     })
 }
 

@@ -294,9 +294,9 @@ async fn joined(tasks: &mut JoinSet<()>) {
 
 /// The process's monotonic time in nanoseconds, for timestamps in message bodies.
 pub(crate) fn now_ns() -> u64 {
-    static BEGAN: OnceLock<Instant> = OnceLock::new();
-    let began = BEGAN.get_or_init(Instant::now);
-    u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    static STARTED: OnceLock<Instant> = OnceLock::new();
+    let started = STARTED.get_or_init(Instant::now);
+    u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// A number that is unique across runs, for deduplication IDs and partition keys.

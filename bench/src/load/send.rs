@@ -98,7 +98,7 @@ impl<'a> Sender<'a> {
             std::mem::swap(&mut self.template, other);
         }
         stamp(&mut self.template, plan);
-        let began = Instant::now();
+        let started = Instant::now();
         let Some(response) = self.line.call(self.template.bytes(), recorder).await else {
             return true;
         };
@@ -106,7 +106,7 @@ impl<'a> Sender<'a> {
         if plan.batch > 1 && has_failed_entry(plan.api, response) {
             recorder.error(&CallError::FailedEntry);
         } else {
-            recorder.latency(done, done - began);
+            recorder.latency(done, done - started);
             recorder.count(done, plan.batch);
         }
         true

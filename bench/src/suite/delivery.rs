@@ -117,9 +117,9 @@ impl Store {
 
 /// Waits until the store has received `bytes` bytes.
 async fn arrive(store: &Store, bytes: u64) -> Result<(), String> {
-    let begun = Instant::now();
+    let started = Instant::now();
     while store.bytes.load(Ordering::Relaxed) < bytes {
-        if begun.elapsed() > ARRIVAL_MAX {
+        if started.elapsed() > ARRIVAL_MAX {
             let there = mb(store.bytes.load(Ordering::Relaxed));
             return Err(format!("{there:.0} of {:.0} MB have arrived", mb(bytes)));
         }
@@ -140,14 +140,14 @@ pub(super) fn request(host: &str, target: &str, body: &Value) -> Vec<u8> {
 /// Puts records for the given time. Returns the number of accepted bytes, and their rate.
 async fn put(host: &str, target: &str, body: &Value, time: Duration) -> Result<(u64, f64), String> {
     let request: Arc<[u8]> = request(host, target, body).into();
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut callers = JoinSet::new();
     for _ in 0..CALLERS {
         let (request, host) = (request.clone(), host.to_owned());
         callers.spawn(async move {
             let mut connection = Connection::open(&host).await?;
             let mut batches = 0;
-            while begun.elapsed() < time {
+            while started.elapsed() < time {
                 connection.call(&request).await?;
                 batches += 1;
             }
@@ -158,7 +158,7 @@ async fn put(host: &str, target: &str, body: &Value, time: Duration) -> Result<(
         callers.join_all().await.into_iter().collect();
     let batches = done.map_err(|error| format!("{target}: {error}"))?;
     let bytes = batches.iter().sum::<u64>() * (BATCH * MESSAGE_BYTES) as u64;
-    Ok((bytes, mb(bytes) / begun.elapsed().as_secs_f64()))
+    Ok((bytes, mb(bytes) / started.elapsed().as_secs_f64()))
 }
 
 pub(super) fn mb(bytes: u64) -> f64 {
@@ -217,11 +217,11 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
     let records = vec![json!({ "Data": data }); BATCH];
     let body = json!({ "DeliveryStreamName": "bench", "Records": records });
     let before_mib = usage::resident_mib(node.pid());
-    let begun = Instant::now();
+    let started = Instant::now();
     let target = format!("{FIREHOSE}.PutRecordBatch");
     let (bytes, put_mb_s) = put(&node.http, &target, &body, time).await?;
     arrive(&store, bytes).await?;
-    let arrived_mb_s = mb(bytes) / begun.elapsed().as_secs_f64();
+    let arrived_mb_s = mb(bytes) / started.elapsed().as_secs_f64();
     let more_mib = usage::resident_max_mib(node.pid()) - before_mib;
     bench.table.figure(Figure {
         name: format!("one node, PutRecordBatch of {BATCH}, delivered to the object store"),
@@ -258,7 +258,7 @@ async fn away(
     let (bytes, _) = put(&node.http, target, body, time).await?;
     let more_mib = usage::resident_mib(node.pid()) - before_mib;
     store.set_away(false);
-    let begun = Instant::now();
+    let started = Instant::now();
     // Otherwise the next attempt could be two minutes away.
     let question =
         json!({ "access_key": "any", "region": "us-east-1", "name": "bench" }).to_string();
@@ -272,7 +272,7 @@ async fn away(
     let flushed = connection.call(flush.as_bytes()).await.map(drop);
     flushed.map_err(|error| format!("flush: {error}"))?;
     arrive(store, there + bytes).await?;
-    let caught_up_mb_s = mb(bytes) / begun.elapsed().as_secs_f64();
+    let caught_up_mb_s = mb(bytes) / started.elapsed().as_secs_f64();
     bench.table.figure(Figure {
         name: format!("recovery from an object store outage of {} s", time.as_secs()),
         measured: format!(

@@ -85,12 +85,12 @@ pub(super) async fn start(bench: &mut Bench) -> Result<(), String> {
                 .ready()
                 .await?,
         );
-        let began = Instant::now();
+        let started = Instant::now();
         let mut nodes = Server::cluster(&bench.binary, &home.join("three"), &[])?;
         for node in &mut nodes {
             node.ready().await?;
         }
-        three = three.max(began.elapsed());
+        three = three.max(started.elapsed());
     }
     for (who, measured, target) in [
         ("one node", one, READY_ONE),

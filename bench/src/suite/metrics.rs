@@ -42,10 +42,10 @@ pub(super) async fn metrics(bench: &mut Bench) -> Result<(), String> {
     let now = minute();
     // Values older than an hour are flushed to disk at the end of the node's first minute.
     fill(&node, DAILY, now - now % HOUR - DAY..now - now % HOUR).await?;
-    let begun = Instant::now();
+    let started = Instant::now();
     fill(&node, queues, now - HOUR..now).await?;
     let values = queues * HOUR * NAMES.len() as u64;
-    let per_s = values as f64 / begun.elapsed().as_secs_f64();
+    let per_s = values as f64 / started.elapsed().as_secs_f64();
     let more = usage::resident_mib(node.pid()) - before;
     bench.table.figure(Figure {
         name: format!(
@@ -58,7 +58,7 @@ pub(super) async fn metrics(bench: &mut Bench) -> Result<(), String> {
         ratio: None,
     });
     let into_the_next = Duration::from_secs(HOUR + 5);
-    tokio::time::sleep(into_the_next.saturating_sub(begun.elapsed())).await;
+    tokio::time::sleep(into_the_next.saturating_sub(started.elapsed())).await;
     let (p50_us, p99_us) = read_a_day(&node, now - now % HOUR).await?;
     bench.table.figure(Figure {
         name: "GetMetricData for one day at one-minute resolution, from disk, p50".to_owned(),
@@ -126,9 +126,9 @@ async fn read_a_day(node: &Server, end: u64) -> Result<(u64, u64), String> {
                 "Dimensions": [{"Name": "QueueName", "Value": format!("queue-{queue}")}],
             }}}],
         });
-        let begun = Instant::now();
+        let started = Instant::now();
         let response = call(&mut connection, &node.http, "GetMetricData", &body).await?;
-        let took = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let took = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         taken.saturating_record(took);
         let values = response["MetricDataResults"][0]["Values"].as_array();
         let found = values.map_or(0, Vec::len) as u64;

@@ -358,7 +358,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
         quick: options.quick,
         table: Table::default(),
     };
-    let (begun, stolen_before) = (Instant::now(), usage::stolen_s());
+    let (started, stolen_before) = (Instant::now(), usage::stolen_s());
     for name in names {
         eprintln!("== {name}");
         let home = bench.home(name);
@@ -381,7 +381,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     // ratios.
     let stolen = usage::stolen_s().zip(stolen_before);
     let stolen = stolen.map_or_else(String::new, |(after, before)| {
-        let cores = (after - before) / begun.elapsed().as_secs_f64();
+        let cores = (after - before) / started.elapsed().as_secs_f64();
         format!(" CPU steal time: {cores:.2} cores.")
     });
     println!("{}{stolen}{quick}\n\n{}", machine(), bench.table.markdown());

@@ -93,16 +93,16 @@ async fn put(connection: &mut Connection, host: &str, first: usize) -> Result<us
 
 /// Samples of a node's resource usage, one per minute.
 struct Samples {
-    begun: Instant,
+    started: Instant,
     due: Duration,
     mib: Vec<f64>,
     cpu_s: f64,
 }
 
 impl Samples {
-    fn begin(node: &Server) -> Self {
+    fn start(node: &Server) -> Self {
         Self {
-            begun: Instant::now(),
+            started: Instant::now(),
             due: SAMPLE_EVERY,
             mib: Vec::new(),
             cpu_s: usage::cpu_s(&[node.pid()]),
@@ -110,7 +110,7 @@ impl Samples {
     }
 
     fn sample(&mut self, node: &Server, waiting: usize) {
-        if self.begun.elapsed() < self.due {
+        if self.started.elapsed() < self.due {
             return;
         }
         let mib = usage::resident_mib(node.pid());
@@ -129,7 +129,7 @@ impl Samples {
     /// The CPU usage since the start, in percent of a core.
     fn percent(&self, node: &Server) -> f64 {
         let used_s = usage::cpu_s(&[node.pid()]) - self.cpu_s;
-        100.0 * used_s / self.begun.elapsed().as_secs_f64()
+        100.0 * used_s / self.started.elapsed().as_secs_f64()
     }
 }
 
@@ -169,8 +169,8 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         count = put(&mut connection, &node.http, count).await?;
     }
     store.set_away(true);
-    let mut samples = Samples::begin(&node);
-    while samples.begun.elapsed() < time {
+    let mut samples = Samples::start(&node);
+    while samples.started.elapsed() < time {
         ticks.tick().await;
         count = put(&mut connection, &node.http, count).await?;
         samples.sample(&node, count - objects.count());
@@ -179,7 +179,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
     let waited = count - objects.count();
     let back = Instant::now();
     store.set_away(false);
-    let begun = loop {
+    let started = loop {
         if count - objects.count() < waited {
             break Instant::now();
         }
@@ -191,7 +191,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         late(back, count - objects.count())?;
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let rate_mb_s = mb((first * MESSAGE_BYTES) as u64) / begun.elapsed().as_secs_f64();
+    let rate_mb_s = mb((first * MESSAGE_BYTES) as u64) / started.elapsed().as_secs_f64();
     let (lost, doubled) = objects.judge(count);
     let first_mib = samples.mib.first().copied().unwrap_or(f64::NAN);
     let most_mib = samples.mib.iter().copied().fold(f64::NAN, f64::max);
@@ -212,7 +212,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         name: "recovery after the object store outage".to_owned(),
         measured: format!(
             "retried after {:.0} s, then delivered at {rate_mb_s:.0} MB/s; of {count} records {lost} lost, {doubled} duplicated; {:.0} MiB at most",
-            (begun - back).as_secs_f64(),
+            (started - back).as_secs_f64(),
             usage::resident_max_mib(node.pid()),
         ),
         target: format!("≥ {RATE_MIN_MB:.0} MB/s, no loss or duplicates"),

@@ -141,10 +141,11 @@ fn bare_sync(directory: &Path) -> std::io::Result<Latency> {
     let mut file = File::create(directory.join("bare"))?;
     let mut histogram = histogram();
     for _ in 0..SYNCS {
-        let began = Instant::now();
+        let started = Instant::now();
         file.write_all(&[7; 4096])?;
         file.sync_data()?;
-        histogram.saturating_record(u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX));
+        histogram
+            .saturating_record(u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX));
     }
     Ok(Latency::of(&histogram))
 }

@@ -147,8 +147,8 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         other => other,
     })?;
     let client = connect(&options.at.node).await?;
-    let (began, began_ms) = (Instant::now(), now_ms());
-    let begun: Begin = parse(&match client
+    let (started, started_ms) = (Instant::now(), now_ms());
+    let begin_response: Begin = parse(&match client
         .admin("backup/begin", &json!({ "with_cut": true }))
         .await
     {
@@ -158,17 +158,21 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         }
         response => response?,
     })?;
-    if begun.cut.is_none() {
+    if begin_response.cut.is_none() {
         warn(NO_CUT_WARNING);
     }
-    let (cipher, wrapped) = begun.encryption.map(cipher_for).transpose()?.unzip();
-    let before = begun.partitions.into_iter();
+    let (cipher, wrapped) = begin_response
+        .encryption
+        .map(cipher_for)
+        .transpose()?
+        .unzip();
+    let before = begin_response.partitions.into_iter();
     let before: BTreeMap<_, _> = before.map(|(id, marks)| (id, seen(marks))).collect();
     let mut captures = Captures::new(before);
     let files = fetch_all(
         &client,
         &destination,
-        begun.cut,
+        begin_response.cut,
         &mut captures,
         cipher.as_ref(),
     )
@@ -176,18 +180,18 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     if captures.is_repeating() {
         hold_acks(&client, false).await;
     }
-    let mut manifest = Manifest::new(begun.cluster, began_ms, wrapped);
+    let mut manifest = Manifest::new(begin_response.cluster, started_ms, wrapped);
     manifest.partitions = files?.into_values().collect();
     destination.write_manifest(&manifest).await?;
     let gaps = manifest.gaps();
-    record(&client, Kind::Full, began, None, gaps).await;
+    record(&client, Kind::Full, started, None, gaps).await;
     let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
     let words = format!(
         "{} partitions, {bytes} bytes: backup to {destination} is {}\n",
         manifest.partitions.len(),
         completeness(gaps)
     );
-    let document = json!({ "partitions": manifest.partitions.len(), "bytes": bytes, "began_ms": began_ms, "gaps": gaps });
+    let document = json!({ "partitions": manifest.partitions.len(), "bytes": bytes, "began_ms": started_ms, "gaps": gaps });
     let said = if options.at.json {
         format!("{document:#}\n")
     } else {
@@ -229,14 +233,14 @@ async fn connect(node: &NodeArgs) -> Result<Client, Error> {
 async fn record(
     client: &Client,
     kind: Kind,
-    began: Instant,
+    started: Instant,
     interval: Option<Duration>,
     gaps: u64,
 ) {
     let completion = Completion {
         kind,
         gaps,
-        age_ms: began.elapsed().as_millis() as u64,
+        age_ms: started.elapsed().as_millis() as u64,
         interval_ms: interval.map(|interval| interval.as_millis() as u64),
     };
     let recorded = client.admin::<Value>("backup/complete", &completion).await;

@@ -74,15 +74,15 @@ pub(crate) async fn run(options: Options) -> Result<(), Error> {
             .to_vec(),
     ];
     let left = Arc::new(AtomicU64::new(options.messages));
-    let begun = Instant::now();
+    let started = Instant::now();
     let sent = all(&options, || {
         send(client.clone(), url.clone(), options.clone(), left.clone())
     })
     .await?;
-    rows.push(row("send", sent, begun.elapsed()));
-    let begun = Instant::now();
+    rows.push(row("send", sent, started.elapsed()));
+    let started = Instant::now();
     let received = all(&options, || receive(client.clone(), url.clone())).await?;
-    rows.push(row("receive and delete", received, begun.elapsed()));
+    rows.push(row("receive and delete", received, started.elapsed()));
     if !options.keep {
         let request = json!({ "QueueUrl": url }).to_string();
         call(&client, "DeleteQueue", &request).await?;
@@ -146,9 +146,9 @@ async fn send(
         .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
         .is_ok()
     {
-        let begun = Instant::now();
+        let started = Instant::now();
         call(&client, action, &request).await?;
-        figures.latencies.push(begun.elapsed());
+        figures.latencies.push(started.elapsed());
         figures.messages += step;
     }
     Ok(figures)
@@ -159,7 +159,7 @@ async fn receive(client: Client, url: String) -> Result<Figures, Error> {
     let mut figures = Figures::default();
     let mut empty = 0;
     while empty < EMPTY_RECEIVES_MAX {
-        let begun = Instant::now();
+        let started = Instant::now();
         let response = call(&client, "ReceiveMessage", &request).await?;
         let Some(messages) = response["Messages"]
             .as_array()
@@ -173,7 +173,7 @@ async fn receive(client: Client, url: String) -> Result<Figures, Error> {
         let entries: Vec<Value> = messages.iter().enumerate().map(entry).collect();
         let request = json!({ "QueueUrl": url, "Entries": entries }).to_string();
         call(&client, "DeleteMessageBatch", &request).await?;
-        figures.latencies.push(begun.elapsed());
+        figures.latencies.push(started.elapsed());
         figures.messages += messages.len() as u64;
     }
     Ok(figures)

@@ -287,7 +287,7 @@ impl Source for Bucket {
             length: 0,
             piece: Bytes::new(),
         };
-        reader.begin()?;
+        reader.read_length()?;
         Ok(Box::new(reader))
     }
 }
@@ -305,7 +305,7 @@ struct ObjectReader {
 
 impl ObjectReader {
     /// Reads the object's length.
-    fn begin(&mut self) -> io::Result<()> {
+    fn read_length(&mut self) -> io::Result<()> {
         let meta = self.runtime.block_on(async {
             match self.store.head(&self.key).await {
                 Ok(meta) => Ok(meta),

@@ -39,9 +39,9 @@ fn convert_to_mp4(pieces: Vec<Piece>) -> Option<Bytes> {
     for piece in pieces {
         match piece {
             Piece::Header(_) => {}
-            Piece::FragmentBegins { timecode_ms } => at_ms = timecode_ms,
+            Piece::FragmentStart { timecode_ms } => at_ms = timecode_ms,
             Piece::Data(bytes) => fragment.extend_from_slice(&bytes),
-            Piece::FragmentEnds { .. } => {
+            Piece::FragmentEnd { .. } => {
                 let frames = frames(&header, &std::mem::take(&mut fragment).into()).ok()?;
                 media_segment(&codecs, &frames, at_ms, 1);
                 clip.push(&frames, at_ms);

@@ -38,7 +38,7 @@ impl History {
     pub(crate) fn record(&self, event: &Event) {
         match event {
             Event::SendAcknowledged { number, .. } => self.lock().acknowledged.insert(*number),
-            Event::DeleteBegun { delivery, .. } => self.lock().consumed.insert(delivery.number),
+            Event::DeleteStarted { delivery, .. } => self.lock().consumed.insert(delivery.number),
             _ => false,
         };
     }

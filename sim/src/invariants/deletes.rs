@@ -36,14 +36,14 @@ impl Invariant for Deletes {
             }
             Event::Received {
                 deliveries,
-                begun_ms,
+                started_ms,
                 ..
             } => {
                 for delivery in deliveries {
                     let deleted = self.deleted.get(&location(&delivery.receipt));
-                    if let Some(at) = deleted.filter(|at| *at < begun_ms) {
+                    if let Some(at) = deleted.filter(|at| *at < started_ms) {
                         return Err(format!(
-                            "{delivery:?} was deleted at {at} ms, and a receive of {begun_ms} ms gave it"
+                            "{delivery:?} was deleted at {at} ms, and a receive of {started_ms} ms gave it"
                         ));
                     }
                 }

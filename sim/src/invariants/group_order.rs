@@ -45,7 +45,7 @@ impl GroupOrder {
         Ok(())
     }
 
-    fn received(&self, queue: &'static str, begun_ms: u64, deliveries: &[Delivery]) -> Verdict {
+    fn received(&self, queue: &'static str, started_ms: u64, deliveries: &[Delivery]) -> Verdict {
         let mut came = BTreeSet::new();
         for delivery in deliveries {
             let Some(group) = delivery.group else {
@@ -55,7 +55,7 @@ impl GroupOrder {
             let earlier = self.waiting.get(&(queue, group)).and_then(|waiting| {
                 waiting
                     .range(..position)
-                    .find(|(_, (number, at))| *at < begun_ms && !came.contains(number))
+                    .find(|(_, (number, at))| *at < started_ms && !came.contains(number))
             });
             if let Some(earlier) = earlier {
                 return Err(format!(
@@ -83,7 +83,7 @@ impl Invariant for GroupOrder {
                 at_ms,
                 ..
             } => self.acknowledged((queue, *group), *number, *position, *at_ms),
-            Event::DeleteBegun { queue, delivery } => {
+            Event::DeleteStarted { queue, delivery } => {
                 if let Some(group) = delivery.group {
                     self.deleting.insert(delivery.number);
                     if let Some(waiting) = self.waiting.get_mut(&(*queue, group)) {
@@ -94,10 +94,10 @@ impl Invariant for GroupOrder {
             }
             Event::Received {
                 queue,
-                begun_ms,
+                started_ms,
                 deliveries,
                 ..
-            } => self.received(queue, *begun_ms, deliveries),
+            } => self.received(queue, *started_ms, deliveries),
             _ => Ok(()),
         }
     }

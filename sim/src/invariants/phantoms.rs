@@ -25,7 +25,7 @@ impl Invariant for Phantoms {
 
     fn see(&mut self, event: &Event) -> Verdict {
         match event {
-            Event::SendBegun { queue, number } => {
+            Event::SendStarted { queue, number } => {
                 self.sent.insert(*number, queue);
             }
             Event::Received {

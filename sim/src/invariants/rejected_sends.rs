@@ -35,7 +35,7 @@ impl Invariant for RejectedSends {
 
     fn see(&mut self, event: &Event) -> Verdict {
         match event {
-            Event::SendBegun { number, .. } => self.update(*number, |m| m.possible_sends += 1),
+            Event::SendStarted { number, .. } => self.update(*number, |m| m.possible_sends += 1),
             Event::SendRejected { number } => self.update(*number, |m| m.possible_sends -= 1),
             Event::Received { deliveries, .. } => deliveries
                 .iter()

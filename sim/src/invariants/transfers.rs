@@ -39,14 +39,14 @@ impl Invariant for Transfers {
     fn see(&mut self, event: &Event) -> Verdict {
         match event {
             Event::Received {
-                begun_ms,
+                started_ms,
                 at_ms,
                 visibility_ms,
                 deliveries,
                 ..
             } => {
                 for delivery in deliveries {
-                    self.received(*delivery, *begun_ms, *at_ms, *visibility_ms)?;
+                    self.received(*delivery, *started_ms, *at_ms, *visibility_ms)?;
                 }
             }
             Event::ReleaseStarted { delivery } => {
@@ -61,7 +61,7 @@ impl Invariant for Transfers {
                     of_message.remove(&delivery.receipt);
                 }
             }
-            Event::DeleteBegun { delivery, .. } => {
+            Event::DeleteStarted { delivery, .. } => {
                 if let Some(claim) = self.claims.get_mut(&delivery.number) {
                     claim.deleted = true;
                 }
@@ -90,17 +90,17 @@ impl Transfers {
     fn received(
         &mut self,
         delivery: Delivery,
-        begun_ms: u64,
+        started_ms: u64,
         at_ms: u64,
         visibility_ms: u64,
     ) -> Verdict {
         if let Some(gone) = self
             .gone
             .get(&delivery.number)
-            .filter(|gone| **gone < begun_ms)
+            .filter(|gone| **gone < started_ms)
         {
             return Err(format!(
-                "message {} was deleted for good at {gone} ms, and a receive of {begun_ms} ms gave {delivery:?}",
+                "message {} was deleted for good at {gone} ms, and a receive of {started_ms} ms gave {delivery:?}",
                 delivery.number
             ));
         }
@@ -111,7 +111,7 @@ impl Transfers {
         let claim = Claim {
             delivery,
             received_ms: at_ms,
-            until_ms: begun_ms + visibility_ms,
+            until_ms: started_ms + visibility_ms,
             deleted: false,
             put_back,
         };
@@ -119,7 +119,7 @@ impl Transfers {
             return Ok(());
         };
         let is_over = before.deleted || before.put_back;
-        if !is_over && before.received_ms < begun_ms && at_ms < before.until_ms {
+        if !is_over && before.received_ms < started_ms && at_ms < before.until_ms {
             return Err(format!(
                 "{:?} is claimed from {} until {} ms, and at {at_ms} ms {delivery:?} was given out",
                 before.delivery, before.received_ms, before.until_ms

@@ -64,7 +64,7 @@ impl Claims {
 }
 
 async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut Random) -> Claims {
-    let begun_ms = trace::now_ms();
+    let started_ms = trace::now_ms();
     let options = ReceiveOptions {
         messages_max: u32::try_from(random.within(1..=10)).unwrap_or(1),
         visibility_timeout_ms: Some(VISIBILITY_MS),
@@ -90,7 +90,7 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
     if !deliveries.is_empty() {
         shared.note(Event::Received {
             queue: plan.name,
-            begun_ms,
+            started_ms,
             at_ms: trace::now_ms(),
             visibility_ms: VISIBILITY_MS,
             deliveries: deliveries.clone(),
@@ -98,7 +98,7 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
     }
     Claims {
         deliveries,
-        until_ms: begun_ms + VISIBILITY_MS,
+        until_ms: started_ms + VISIBILITY_MS,
     }
 }
 
@@ -121,7 +121,7 @@ async fn delete(
     claimed_until_ms: u64,
 ) {
     for delivery in &deliveries {
-        shared.note(Event::DeleteBegun {
+        shared.note(Event::DeleteStarted {
             queue: plan.name,
             delivery: *delivery,
         });

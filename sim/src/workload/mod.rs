@@ -180,7 +180,7 @@ impl Shared {
 }
 
 /// Creates the queues and starts the clients.
-pub(crate) fn begin(shared: &Arc<Shared>, clients: &Stepped) {
+pub(crate) fn start(shared: &Arc<Shared>, clients: &Stepped) {
     let shared = shared.clone();
     clients.spawn(async move {
         for plan in PLANS {

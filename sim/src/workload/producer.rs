@@ -81,7 +81,7 @@ pub(super) async fn send(
     number: u64,
     group: Option<u64>,
 ) -> bool {
-    shared.note(Event::SendBegun {
+    shared.note(Event::SendStarted {
         queue: plan.name,
         number,
     });

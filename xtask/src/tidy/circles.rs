@@ -207,14 +207,14 @@ fn leaves(tree: &str, before: &[String]) -> Vec<(String, ItemPath)> {
     if let Some((head, group)) = tree.split_once('{') {
         let before = [before, &segments(head)].concat();
         let group = group.trim_end().strip_suffix('}').unwrap_or(group);
-        let (mut depth, mut begin, mut found) = (0, 0, Vec::new());
+        let (mut depth, mut start, mut found) = (0, 0, Vec::new());
         for (at, c) in group.char_indices().chain([(group.len(), ',')]) {
             match c {
                 '{' => depth += 1,
                 '}' => depth -= 1,
                 ',' if depth == 0 => {
-                    found.extend(leaves(&group[begin..at], &before));
-                    begin = (at + 1).min(group.len());
+                    found.extend(leaves(&group[start..at], &before));
+                    start = (at + 1).min(group.len());
                 }
                 _ => {}
             }

@@ -118,7 +118,7 @@ struct Plain {
 
 fn read(files: &[PathBuf]) -> Result<Plain, String> {
     let mut buffer = vec![0; READ_BYTES];
-    let (mut bytes, began) = (0, Instant::now());
+    let (mut bytes, started) = (0, Instant::now());
     for path in files {
         let failed = |error: std::io::Error| format!("{}: {error}", path.display());
         let mut file = File::open(path).map_err(failed)?;
@@ -131,7 +131,7 @@ fn read(files: &[PathBuf]) -> Result<Plain, String> {
     }
     Ok(Plain {
         bytes,
-        time: began.elapsed(),
+        time: started.elapsed(),
     })
 }
 

@@ -94,10 +94,10 @@ async fn publishes(bench: &Bench, host: &str, topic: &str, kind: &str) -> Result
     } else {
         PUBLISHES
     }) {
-        let began = std::time::Instant::now();
+        let started = std::time::Instant::now();
         let response = connection.call(request.bytes()).await;
         response.map_err(super::in_words)?;
-        let us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         latency.saturating_record(us);
     }
     Ok(Latency::of(&latency))

@@ -121,13 +121,13 @@ async fn arrived(node: &Server, queues: &[String]) -> Result<u64, String> {
 
 /// Waits until the queues have the expected number of messages.
 async fn arrive(node: &Server, queues: &[String], wanted: u64) -> Result<(), String> {
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
         let there = arrived(node, queues).await?;
         if there >= wanted {
             return Ok(());
         }
-        if began.elapsed() > ARRIVE_TIMEOUT {
+        if started.elapsed() > ARRIVE_TIMEOUT {
             return Err(format!("{there} of {wanted} deliveries arrived"));
         }
         tokio::time::sleep(POLL_INTERVAL).await;

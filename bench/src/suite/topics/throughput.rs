@@ -89,12 +89,12 @@ async fn to_queues(
         messages_max: Some(messages),
         ..bench.plan("one node, Publish to ten queues, raw", node, topic)
     };
-    let began = Instant::now();
+    let started = Instant::now();
     let report = send::run(&plan).await;
     let wanted = before + report.messages * queues.len() as u64;
     arrive(&node[0], queues, wanted).await?;
     let deliveries = report.messages * queues.len() as u64;
-    let per_s = deliveries as f64 / began.elapsed().as_secs_f64();
+    let per_s = deliveries as f64 / started.elapsed().as_secs_f64();
     bench.table.figure(Figure {
         name: format!("one node, Publish to {QUEUES} queues, raw, 64 connections"),
         measured: format!("{per_s:.0} deliveries/s, stored but not consumed"),

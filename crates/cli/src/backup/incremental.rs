@@ -121,8 +121,8 @@ impl Job<'_> {
                     other => BackupError::Failed(other.to_string()),
                 })?,
         );
-        let (began, began_ms) = (Instant::now(), now_ms());
-        let reported = Cell::new(began);
+        let (started, started_ms) = (Instant::now(), now_ms());
+        let reported = Cell::new(started);
         let context = Context {
             node: &node,
             store: self.place.store(),
@@ -134,16 +134,16 @@ impl Job<'_> {
             },
             warn: &warn,
         };
-        let summary = block_in_place(|| self.writer.back_up(&context, began_ms))?;
-        record(&node.0, kind, began, interval, summary.gaps).await;
-        let line = self.describe(summary, began_ms, began.elapsed().as_millis() as u64);
+        let summary = block_in_place(|| self.writer.back_up(&context, started_ms))?;
+        record(&node.0, kind, started, interval, summary.gaps).await;
+        let line = self.describe(summary, started_ms, started.elapsed().as_millis() as u64);
         if let Err(error) = print(&line) {
             warn(&format!("failed to write to standard output: {error}"));
         }
         Ok(())
     }
 
-    fn describe(&self, summary: Summary, began_ms: u64, duration_ms: u64) -> String {
+    fn describe(&self, summary: Summary, started_ms: u64, duration_ms: u64) -> String {
         if self.options.at.json {
             let document = json!({
                 "id": summary.id.to_string(),
@@ -151,14 +151,14 @@ impl Job<'_> {
                 "bytes": summary.bytes,
                 "uploaded_bytes": summary.uploaded_bytes,
                 "gaps": summary.gaps,
-                "began_ms": began_ms,
+                "began_ms": started_ms,
                 "duration_ms": duration_ms,
             });
             return format!("{document}\n");
         }
         format!(
             "{}: backup {} to {} is {}: uploaded {} in {}, total size {}\n",
-            time_of(began_ms),
+            time_of(started_ms),
             summary.id,
             self.place,
             completeness(summary.gaps),

@@ -129,7 +129,7 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
     if options.json {
         let document = json!({
             "id": id,
-            "began_ms": restored.began_ms,
+            "began_ms": restored.started_ms,
             "node": restored.node.to_string(),
             "cluster": format!("{:016x}", restored.cluster),
             "partitions": restored.partitions,
@@ -148,7 +148,7 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
     };
     log(&format!(
         "{name} contains all data that was acknowledged before {}{exception}",
-        time_of(restored.began_ms)
+        time_of(restored.started_ms)
     ));
     print_restored(&data, target.peers_address, &restored)
 }
@@ -194,7 +194,7 @@ async fn list(
     let describe = |place: &BackupLocation, id: &str| {
         block_in_place(|| Manifest::read(place.store())).map(|manifest| Listed {
             id: id.to_owned(),
-            began_ms: Some(manifest.began_ms),
+            started_ms: Some(manifest.started_ms),
             bytes: Some(manifest.partitions.iter().map(|file| file.bytes).sum()),
             gaps: manifest.gaps(),
             error: None,
@@ -226,7 +226,7 @@ fn print_list(backups: &[Listed], as_json: bool) -> Result<(), Error> {
     };
     row("ID", "STARTED", "SIZE", "STATUS")?;
     for backup in backups {
-        let started = backup.began_ms.map(time_of).unwrap_or_default();
+        let started = backup.started_ms.map(time_of).unwrap_or_default();
         let size = backup.bytes.map(bytes_in_words).unwrap_or_default();
         row(
             &backup.id,

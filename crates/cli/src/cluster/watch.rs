@@ -123,7 +123,7 @@ fn progress(change: &Change, members: &[Member], report: &Report) -> String {
 
 /// Polls until nothing is left to do. `poll` returns what is left, which is printed whenever it changes.
 async fn watch(mut poll: impl AsyncFnMut() -> Result<Option<String>, Error>) -> Result<(), Error> {
-    let began = Instant::now();
+    let started = Instant::now();
     let (mut said, mut seen) = (String::new(), Instant::now());
     loop {
         match poll().await {
@@ -139,7 +139,7 @@ async fn watch(mut poll: impl AsyncFnMut() -> Result<Option<String>, Error>) -> 
             // Retry if the node is busy or restarting.
             Err(_) => {}
         }
-        if began.elapsed() > WATCH_MAX {
+        if started.elapsed() > WATCH_MAX {
             return Err(Error::Message(format!(
                 "timed out after {} minutes (last status: {said}). The operation continues in \
                  the background; run `levada doctor` to see what is blocking it",

@@ -146,10 +146,10 @@ async fn check_cluster_health(node: &NodeArgs) -> Vec<Finding> {
         let outbox = outbox.ok().and_then(|page| parse::<EntryList>(&page).ok());
         Ok::<_, Error>((status, report, outbox.unwrap_or_default()))
     };
-    let began = Instant::now();
+    let started = Instant::now();
     let responses = loop {
         match documents().await {
-            Ok((status, Ok(report), _)) if began.elapsed() < wait_limit(&status, &report) => {
+            Ok((status, Ok(report), _)) if started.elapsed() < wait_limit(&status, &report) => {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             responses => break responses,

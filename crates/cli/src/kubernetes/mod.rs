@@ -247,9 +247,9 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
         "the StatefulSet was scaled down; waiting for {} to be removed from the cluster",
         pod.pod
     ))?;
-    let began = Instant::now();
+    let started = Instant::now();
     // A removed node closes its ports. The status of a node that never was a member names no node.
-    while began.elapsed() < leave_max {
+    while started.elapsed() < leave_max {
         match pod.node.status::<Value>().await {
             Ok(document) if parse::<Status>(&document)?.node.is_some() => {
                 let status = parse::<Status>(&document)?;

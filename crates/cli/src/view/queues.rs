@@ -196,10 +196,10 @@ async fn all(of: &Of, prefix: Option<&str>, rates: bool) -> Result<Value, Error>
     }
     let before = parse::<QueueList>(&document)?.queues.into_iter();
     let before: BTreeMap<_, _> = before.map(|queue| (queue.name, queue.counts)).collect();
-    let began = Instant::now();
+    let started = Instant::now();
     tokio::time::sleep(RATES_OVER).await;
     let mut listing: Listing = parse(&of.pages("queues/list", "queues", &more).await?)?;
-    let secs = began.elapsed().as_secs_f64();
+    let secs = started.elapsed().as_secs_f64();
     for ListedQueue { queue, rates } in &mut listing.queues {
         let found = before.get(&queue.name);
         let change = found.and_then(|before| rates_between(before, &queue.counts));

@@ -216,10 +216,10 @@ fn time_syncs(path: &Path) -> io::Result<Vec<Duration>> {
     let bytes = [0x5a; SYNC_BYTES];
     (0..SYNCS)
         .map(|_| {
-            let began = Instant::now();
+            let started = Instant::now();
             file.write_all(&bytes)?;
             file.sync_data()?;
-            Ok(began.elapsed())
+            Ok(started.elapsed())
         })
         .collect()
 }

@@ -111,7 +111,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
     for _ in 0..HAND_OVER_ATTEMPTS_MAX {
         let requested = match route.group() {
             _ if leader == to => break,
-            Some(group) if leader == router.node() => begin(router, &group, to).await,
+            Some(group) if leader == router.node() => start_transfer(router, &group, to).await,
             _ => request_transfer(router, leader, partition, to).await,
         };
         // A former leader rejects the request, but its successor may accept it.
@@ -146,7 +146,7 @@ async fn wait_for_leader(route: &Route) -> Result<NodeId, String> {
     })
 }
 
-async fn begin(router: &Router, group: &Group, to: NodeId) -> Result<(), String> {
+async fn start_transfer(router: &Router, group: &Group, to: NodeId) -> Result<(), String> {
     can_lead(router, group, to)?;
     group.transfer_leader(to).await;
     Ok(())
@@ -190,7 +190,9 @@ pub(crate) async fn handle_transfer_leader(
     let request = proto::HandOverRequest::decode(peer_request.body).map_err(malformed)?;
     let partition = peer_request.partition;
     let error = match router.route(partition).and_then(|r| r.leader_group()) {
-        Some(group) => begin(router, &group, NodeId(request.to)).await.err(),
+        Some(group) => start_transfer(router, &group, NodeId(request.to))
+            .await
+            .err(),
         None => Some(format!(
             "{} is no longer the leader of {partition}; try again",
             router.node()

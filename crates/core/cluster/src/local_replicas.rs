@@ -150,7 +150,7 @@ async fn initialize(router: &Router, group: &Group) -> bool {
     let row = router.catalog().read(|catalog| {
         catalog
             .placement_of(partition)
-            .filter(|row| !row.begun)
+            .filter(|row| !row.started)
             .cloned()
     });
     let Some(row) = row else {

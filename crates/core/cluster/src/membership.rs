@@ -192,11 +192,11 @@ mod tests {
 
     #[test]
     fn removed_node_leaves_data_partitions_before_the_catalog() {
-        let begun = change(Kind::Remove, 3, false);
+        let removing = change(Kind::Remove, 3, false);
         let all: &[u64] = &[1, 2, 3];
-        assert_eq!(next_step(&begun, &report(all, [all, all])), None);
+        assert_eq!(next_step(&removing, &report(all, [all, all])), None);
         assert_eq!(
-            next_step(&begun, &report(all, [all, &[1, 2]])),
+            next_step(&removing, &report(all, [all, &[1, 2]])),
             Some(change_members::Kind::TakenOut(3))
         );
         let taken = change(Kind::Remove, 3, true);

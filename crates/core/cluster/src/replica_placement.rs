@@ -32,7 +32,7 @@ pub(crate) fn plan_of(cluster: &Cluster) -> Option<Plan> {
 fn leader_swap(router: &Router, watch: &mut Watch) -> Option<(RowVersions, Vec<PartitionRow>)> {
     let passive = router.passive();
     let (read, rows, may_lead) = router.catalog().read(|catalog| {
-        let rows = catalog.placements().filter(|row| row.begun);
+        let rows = catalog.placements().filter(|row| row.started);
         let rows: BTreeMap<PartitionId, PartitionRow> = rows
             .map(|row| (PartitionId(row.partition), row.clone()))
             .collect();
@@ -107,7 +107,7 @@ pub(crate) fn place_new_partitions(router: &Router, count: u32) -> change_member
             .map(|n| n.0)
             .collect(),
         leader: leaders.get(&partition).map_or(0, |node| node.0),
-        begun: false,
+        started: false,
     };
     read.placement_command(new().map(row).collect())
 }

@@ -327,13 +327,13 @@ async fn request_report(
         .peer(node)
         .ok_or("the node is no longer a cluster member")?;
     let before_ms = router.replicas().clock().now_or_wall().as_millis();
-    let began = Instant::now();
+    let started = Instant::now();
     let body = proto::ReportRequest::default().encode_to_vec().into();
     let reply = peer
         .call(Class::Request, method::REPORT, 0, body, RPC_TIMEOUT)
         .await
         .map_err(|e| e.to_string())?;
-    let half_ms = u64::try_from(began.elapsed().as_millis() / 2).unwrap_or(u64::MAX);
+    let half_ms = u64::try_from(started.elapsed().as_millis() / 2).unwrap_or(u64::MAX);
     let reply = proto::ReportReply::decode(reply).map_err(|e| e.to_string())?;
     if reply.node != node.0 {
         return Err(format!(

@@ -1118,7 +1118,7 @@ pub struct Replay {
     pub replay: u64,
     /// the start position, or the first deferred message if earlier; ignored once set
     #[prost(uint64, optional, tag = "4")]
-    pub begin_at: ::core::option::Option<u64>,
+    pub start_at: ::core::option::Option<u64>,
     /// the expected cursor; otherwise the step is ignored
     #[prost(uint64, tag = "5")]
     pub after: u64,
@@ -1344,7 +1344,7 @@ pub enum ReplayStatus {
     /// the archive was fully scanned, and new messages are sent directly
     Done = 1,
     /// or superseded by a newer replay, or removed
-    NotBegun = 2,
+    NotStarted = 2,
     /// the outboxes are full, and the step was not applied
     Full = 3,
 }
@@ -1357,7 +1357,7 @@ impl ReplayStatus {
         match self {
             Self::UnderWay => "REPLAY_STATUS_UNDER_WAY",
             Self::Done => "REPLAY_STATUS_DONE",
-            Self::NotBegun => "REPLAY_STATUS_NOT_BEGUN",
+            Self::NotStarted => "REPLAY_STATUS_NOT_STARTED",
             Self::Full => "REPLAY_STATUS_FULL",
         }
     }
@@ -1366,7 +1366,7 @@ impl ReplayStatus {
         match value {
             "REPLAY_STATUS_UNDER_WAY" => Some(Self::UnderWay),
             "REPLAY_STATUS_DONE" => Some(Self::Done),
-            "REPLAY_STATUS_NOT_BEGUN" => Some(Self::NotBegun),
+            "REPLAY_STATUS_NOT_STARTED" => Some(Self::NotStarted),
             "REPLAY_STATUS_FULL" => Some(Self::Full),
             _ => None,
         }
@@ -2547,7 +2547,7 @@ pub struct PartitionRow {
     pub leader: u64,
     /// its Raft group exists; never reverts to false
     #[prost(bool, tag = "4")]
-    pub begun: bool,
+    pub started: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PlacePartitions {

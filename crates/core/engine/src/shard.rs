@@ -126,7 +126,7 @@ impl Shard {
                 closed: true,
             };
         }
-        self.begin_second(at);
+        self.advance_rate_window(at);
         let mut positions = Vec::with_capacity(records.len());
         let first = self.log.next_position();
         let mut stored = 0;
@@ -160,7 +160,7 @@ impl Shard {
         }
     }
 
-    fn begin_second(&mut self, at: Timestamp) {
+    fn advance_rate_window(&mut self, at: Timestamp) {
         let second = at.as_millis() / 1_000;
         let passed = second.saturating_sub(self.taken.second);
         if passed > 0 {

@@ -230,13 +230,13 @@ impl Topic {
         if to.replay == 0 || is_known || !self.archives() {
             return known.is_some_and(|known| !known.is_done);
         }
-        let begun = self.begin(known, to.replay);
-        self.replays.insert(to.subscription, begun);
+        let started = self.start_replay(known, to.replay);
+        self.replays.insert(to.subscription, started);
         true
     }
 
     /// Creates a replay that replaces `before` and inherits its unsent messages.
-    fn begin(&self, before: Option<Replaying>, replay: u64) -> Replaying {
+    fn start_replay(&self, before: Option<Replaying>, replay: u64) -> Replaying {
         let before = before.filter(|before| !before.is_done);
         let left_out = before.map(|before| before.live_from.max(before.next));
         Replaying {
@@ -262,23 +262,23 @@ impl Topic {
         }
         let end = self.log.next_position();
         let known = self.replays.get(&c.subscription).copied();
-        let not_begun = ReplayOutcome {
-            status: ReplayStatus::NotBegun.into(),
+        let not_started = ReplayOutcome {
+            status: ReplayStatus::NotStarted.into(),
             ..ReplayOutcome::default()
         };
         let mut replaying = match known {
             Some(known) if known.replay == c.replay => known,
-            Some(known) if known.replay > c.replay => return not_begun,
+            Some(known) if known.replay > c.replay => return not_started,
             before => {
-                if c.begin_at.is_none() || c.forget || !self.archives() {
-                    return not_begun;
+                if c.start_at.is_none() || c.forget || !self.archives() {
+                    return not_started;
                 }
-                self.begin(before, c.replay)
+                self.start_replay(before, c.replay)
             }
         };
-        if let Some(begin_at) = c.begin_at.filter(|_| replaying.next == 0) {
-            let begin_at = begin_at.max(self.archive_from);
-            replaying.next = begin_at.min(replaying.live_from);
+        if let Some(start_at) = c.start_at.filter(|_| replaying.next == 0) {
+            let start_at = start_at.max(self.archive_from);
+            replaying.next = start_at.min(replaying.live_from);
             replaying.is_done = replaying.next == end;
         }
         let is_next = c.after != 0 && c.after == replaying.next && c.through >= c.after;

@@ -148,7 +148,7 @@ impl Plan {
                 "the replicas of {partition} have not been assigned to nodes yet"
             ));
         }
-        if let Some(row) = self.rows().find(|row| !row.begun) {
+        if let Some(row) = self.rows().find(|row| !row.started) {
             let partition = PartitionId(row.partition);
             return Some(format!("{partition} is being created"));
         }
@@ -212,7 +212,7 @@ impl Plan {
             PartitionRow {
                 partition: partition.0,
                 leader: leaders.get(&partition).map_or(0, |node| node.0),
-                begun: old.is_none_or(|old| old.begun || is_made(partition, &set, report)),
+                started: old.is_none_or(|old| old.started || is_made(partition, &set, report)),
                 nodes: set.into_iter().map(|node| node.0).collect(),
             }
         });
@@ -276,7 +276,7 @@ impl Plan {
             destinations.extend(added);
             // A group can never reach a set that includes a former member, so such a row is replaced without waiting.
             let is_there = found.voters == set || !set.is_subset(&self.members);
-            if found.settled && is_there && row.begun {
+            if found.settled && is_there && row.started {
                 ready.insert(partition);
             }
         }
@@ -333,7 +333,7 @@ mod tests {
                 partition: partition.0,
                 nodes: nodes.to_vec(),
                 leader: nodes[0],
-                begun: true,
+                started: true,
             });
             (partition, row)
         };
@@ -368,7 +368,7 @@ mod tests {
         let old: &[u64] = &[1, 2, 3];
         let first = plan_of(4, &[None; 8]).next_rows(&report(4, &[old; 8]));
         assert_eq!(first.len(), 8);
-        assert!(first.iter().all(|row| row.nodes == old && row.begun));
+        assert!(first.iter().all(|row| row.nodes == old && row.started));
         let then = plan_of(4, &[Some(old); 8]);
         assert!(
             then.unfinished()
@@ -448,7 +448,7 @@ mod tests {
         let set: &[u64] = &[1, 2, 3];
         let mut plan = plan_of(3, &[Some(set)]);
         if let Some(Some(row)) = plan.rows.get_mut(&PartitionId(1)) {
-            row.begun = false;
+            row.started = false;
         }
         assert!(
             plan.unfinished()
@@ -456,6 +456,6 @@ mod tests {
                 .contains("is being created")
         );
         assert!(plan.next_rows(&report(3, &[])).is_empty());
-        assert!(plan.next_rows(&report(3, &[set]))[0].begun);
+        assert!(plan.next_rows(&report(3, &[set]))[0].started);
     }
 }

@@ -43,14 +43,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn concurrent_callers_share_the_rate() {
         let throttle = Throttle::new(100_000);
-        let began = Instant::now();
+        let started = Instant::now();
         let turns = (0..20).map(|_| async {
             for _ in 0..10 {
                 throttle.acquire(1_000).await;
             }
         });
         futures::future::join_all(turns).await;
-        let took = began.elapsed();
+        let took = started.elapsed();
         let paid = Duration::from_secs(2);
         assert!(
             took >= paid - CATCH_UP && took <= paid + Duration::from_millis(20),
@@ -62,12 +62,12 @@ mod tests {
     async fn idle_time_does_not_accumulate_credit() {
         let throttle = Throttle::new(100_000);
         tokio::time::sleep(Duration::from_secs(60)).await;
-        let began = Instant::now();
+        let started = Instant::now();
         throttle.acquire(100_000).await;
         assert!(
-            began.elapsed() >= Duration::from_secs(1) - CATCH_UP,
+            started.elapsed() >= Duration::from_secs(1) - CATCH_UP,
             "{:?}",
-            began.elapsed()
+            started.elapsed()
         );
     }
 }

@@ -137,7 +137,9 @@ impl Router {
         self.catalog().read(|catalog| {
             let is_open = |partition: &PartitionId| {
                 *partition != PartitionId::CATALOG
-                    && catalog.placement_of(*partition).is_none_or(|row| row.begun)
+                    && catalog
+                        .placement_of(*partition)
+                        .is_none_or(|row| row.started)
             };
             let partitions = routes.iter().map(|route| route.partition());
             partitions.filter(is_open).collect()

@@ -492,12 +492,12 @@ mod tests {
         let mut in_flight = FuturesUnordered::new();
         in_flight.push(async { jobs.try_send(job(1)).is_ok() });
         let mut landed = Vec::new();
-        let begun = Instant::now();
+        let started = Instant::now();
         gather(&mut queue, wait(2), &mut in_flight, |sent| {
             landed.push(sent)
         })
         .await;
-        assert_eq!((queue.len(), begun.elapsed()), (2, Duration::ZERO));
+        assert_eq!((queue.len(), started.elapsed()), (2, Duration::ZERO));
         assert_eq!(landed, [true]);
     }
 
@@ -506,7 +506,7 @@ mod tests {
         let (jobs, mut queue) = inbox::bounded(8);
         jobs.try_send(job(1)).ok();
         let mut none = futures::stream::empty::<()>();
-        let begun = Instant::now();
+        let started = Instant::now();
         gather(&mut queue, wait(1), &mut none, |()| {}).await;
         let later = async {
             tokio::task::yield_now().await;
@@ -515,14 +515,14 @@ mod tests {
         };
         let gathered = async {
             gather(&mut queue, wait(3), &mut none, |()| {}).await;
-            assert_eq!((queue.len(), begun.elapsed()), (3, Duration::ZERO));
+            assert_eq!((queue.len(), started.elapsed()), (3, Duration::ZERO));
         };
         tokio::join!(gathered, later);
         gather(&mut queue, wait(4), &mut none, |()| {}).await;
-        assert_eq!((queue.len(), begun.elapsed()), (3, GATHER));
+        assert_eq!((queue.len(), started.elapsed()), (3, GATHER));
         drop(jobs);
         gather(&mut queue, wait(4), &mut none, |()| {}).await;
-        assert_eq!((queue.len(), begun.elapsed()), (3, GATHER));
+        assert_eq!((queue.len(), started.elapsed()), (3, GATHER));
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl Records {
             && position == block.first
             && let Some(behind) = group.read(|partition| partition.block_behind(block))
         {
-            self.begin(block_id(group.id(), behind));
+            self.start_read(block_id(group.id(), behind));
         }
         self.record_at(group, location, position).await
     }
@@ -99,7 +99,7 @@ impl Records {
     }
 
     /// Starts reading a block in the background.
-    pub fn begin(&self, id: BlockId) -> BlockRead {
+    pub fn start_read(&self, id: BlockId) -> BlockRead {
         let read = match self.blocks.resident_block(id) {
             Some(records) => Started::Done(Ok(records)),
             None => {
@@ -122,15 +122,15 @@ impl Records {
             Ok(records) => records,
             Err(error) => self.restore_block(group, block.id, &error).await?.into(),
         };
-        let begin = records.partition_point(|(at, _)| *at < position);
-        let records = records[begin..].iter();
+        let start = records.partition_point(|(at, _)| *at < position);
+        let records = records[start..].iter();
         Some(records.map(|(_, record)| record.clone()).collect())
     }
 
     /// Repairs unreadable blocks from peers. A block that has become readable meanwhile is left unchanged.
     pub(crate) async fn restore_blocks(&self, group: &Group, blocks: BTreeSet<BlockId>) {
         for id in blocks {
-            self.block_from(group, self.begin(id), 0).await;
+            self.block_from(group, self.start_read(id), 0).await;
         }
     }
 

@@ -38,9 +38,9 @@ fn main() -> io::Result<()> {
         "bare fdatasync, written file",
         &bare(&dir.join("written"), APPENDS * 4_096)?,
     )?;
-    let begun = Instant::now();
+    let started = Instant::now();
     let log = LogStore::open(&dir.join("log"), LogOptions::default()).map_err(io::Error::other)?;
-    say(&format!("first open {:?}", begun.elapsed()))?;
+    say(&format!("first open {:?}", started.elapsed()))?;
     report("append 1 KiB, first file", &one_writer(&log, 1)?)?;
     throughput(&log)?;
     report(
@@ -48,9 +48,9 @@ fn main() -> io::Result<()> {
         &one_writer(&log, 1 + APPENDS)?,
     )?;
     drop(log);
-    let begun = Instant::now();
+    let started = Instant::now();
     drop(LogStore::open(&dir.join("log"), LogOptions::default()).map_err(io::Error::other)?);
-    say(&format!("second open {:?}", begun.elapsed()))?;
+    say(&format!("second open {:?}", started.elapsed()))?;
     blocks(&dir.join("blocks"))?;
     std::fs::remove_dir_all(&dir)
 }
@@ -81,10 +81,10 @@ fn bare(path: &Path, filled: u64) -> io::Result<Vec<Duration>> {
     let page = [7; 4_096];
     let mut times = Vec::new();
     for n in 0..APPENDS / 4 {
-        let begun = Instant::now();
+        let started = Instant::now();
         file.write_all_at(&page, n * 4_096)?;
         file.sync_data()?;
-        times.push(begun.elapsed());
+        times.push(started.elapsed());
     }
     times.sort_unstable();
     Ok(times)
@@ -110,13 +110,13 @@ fn one_writer(log: &LogStore, first: u64) -> io::Result<Vec<Duration>> {
             index,
             bytes: payload(index),
         }];
-        let begun = Instant::now();
+        let started = Instant::now();
         let done = Box::new(move |result| {
             let _gone = tx.send(result);
         });
         log.append(partition, entries, done);
         rx.recv().map_err(io::Error::other)??;
-        times.push(begun.elapsed());
+        times.push(started.elapsed());
     }
     times.sort_unstable();
     Ok(times)
@@ -150,7 +150,7 @@ fn throughput(log: &LogStore) -> io::Result<()> {
     let entries = 20_000_u64;
     // The payloads are distinct, so that compression cannot inflate the results.
     let payloads: Vec<Bytes> = (0..4_096).map(payload).collect();
-    let begun = Instant::now();
+    let started = Instant::now();
     let syncs = log.stats().syncs.load(std::sync::atomic::Ordering::Relaxed);
     std::thread::scope(|scope| {
         for partition in 0..PARTITIONS {
@@ -158,7 +158,7 @@ fn throughput(log: &LogStore) -> io::Result<()> {
             scope.spawn(move || one_partition(log, PartitionId(partition), entries, payloads));
         }
     });
-    let took = begun.elapsed().as_secs_f64();
+    let took = started.elapsed().as_secs_f64();
     let syncs = log.stats().syncs.load(std::sync::atomic::Ordering::Relaxed) - syncs;
     let total = entries * u64::from(PARTITIONS);
     say(&format!(
@@ -176,7 +176,7 @@ fn blocks(dir: &Path) -> io::Result<()> {
     std::fs::create_dir_all(dir)?;
     let store = BlockStore::open(dir, BlockOptions::default())?;
     let bytes = payload(1);
-    let begun = Instant::now();
+    let started = Instant::now();
     for n in 0..BLOCKS {
         let id = BlockId {
             partition: PartitionId(0),
@@ -186,18 +186,18 @@ fn blocks(dir: &Path) -> io::Result<()> {
         store.put(id, (0..16).map(|r| (n * 16 + r, bytes.clone())).collect());
     }
     store.sync_all()?;
-    let took = begun.elapsed().as_secs_f64();
+    let took = started.elapsed().as_secs_f64();
     say(&format!("{BLOCKS} blocks of 16 KiB written in {took:.2} s"))?;
     drop(store);
-    let begun = Instant::now();
+    let started = Instant::now();
     let store = BlockStore::open(dir, BlockOptions::default())?;
-    say(&format!("{BLOCKS} blocks found in {:?}", begun.elapsed()))?;
-    let begun = Instant::now();
+    say(&format!("{BLOCKS} blocks found in {:?}", started.elapsed()))?;
+    let started = Instant::now();
     let id = BlockId {
         partition: PartitionId(0),
         log: 1,
         first: 160,
     };
     store.read_block(id).map_err(io::Error::other)?;
-    say(&format!("one block read in {:?}", begun.elapsed()))
+    say(&format!("one block read in {:?}", started.elapsed()))
 }

@@ -28,7 +28,7 @@ pub(crate) fn is_aside(name: &OsStr) -> bool {
 }
 
 /// Starts the move with `first`, the node's identity file.
-pub(crate) fn begin(dir: &Path, first: &str) -> io::Result<()> {
+pub(crate) fn start(dir: &Path, first: &str) -> io::Result<()> {
     free_name(dir)?;
     private::create_dir_within(dir, UNDER_WAY)?;
     let under_way = dir.join(UNDER_WAY);
@@ -38,7 +38,7 @@ pub(crate) fn begin(dir: &Path, first: &str) -> io::Result<()> {
 }
 
 /// Whether a move was started and has not finished.
-pub(crate) fn is_begun(dir: &Path, first: &str) -> io::Result<bool> {
+pub(crate) fn is_started(dir: &Path, first: &str) -> io::Result<bool> {
     dir.join(UNDER_WAY).join(first).try_exists()
 }
 

@@ -77,10 +77,10 @@ struct Change {
 impl Change {
     /// Splits the change into byte ranges, each with the number of its sector.
     fn sectors(&self) -> impl Iterator<Item = (Range<usize>, u64)> {
-        let (begin, end) = (self.offset, self.offset + self.new.len() as u64);
-        (begin / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).map(move |sector| {
-            let from = (sector * SECTOR_BYTES).max(begin) - begin;
-            let to = ((sector + 1) * SECTOR_BYTES).min(end) - begin;
+        let (start, end) = (self.offset, self.offset + self.new.len() as u64);
+        (start / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).map(move |sector| {
+            let from = (sector * SECTOR_BYTES).max(start) - start;
+            let to = ((sector + 1) * SECTOR_BYTES).min(end) - start;
             (from as usize..to as usize, sector)
         })
     }

@@ -157,7 +157,7 @@ impl DataDir {
         };
         private::create_dir_all(path).map_err(io(path))?;
         let lock = take_lock(path)?;
-        let node = if aside::is_begun(path, NODE_FILE).map_err(io(path))? {
+        let node = if aside::is_started(path, NODE_FILE).map_err(io(path))? {
             finish_set_aside(path)?.0
         } else {
             match owner(path)? {
@@ -238,12 +238,12 @@ impl DataDir {
     /// Reads a directory's `node.json` without changing or locking anything, even while a node uses it. Returns `None`
     /// if the directory is missing or empty.
     pub fn peek(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
-        let begun = aside::is_begun(path, NODE_FILE).map_err(|source| DataDirError::Io {
+        let started = aside::is_started(path, NODE_FILE).map_err(|source| DataDirError::Io {
             path: path.to_owned(),
             source,
         })?;
         // While its content is being set aside, the directory belongs to no node.
-        if begun { Ok(None) } else { owner(path) }
+        if started { Ok(None) } else { owner(path) }
     }
 
     /// The subdirectories that [`Self::set_aside`] has created, with their `node.json` if it is readable.
@@ -305,7 +305,7 @@ impl DataDir {
     /// Moves all of the node's data into a subdirectory, and returns its path. The directory then belongs to a new
     /// node. If this is interrupted, the next start resumes it.
     pub fn set_aside(self) -> Result<PathBuf, DataDirError> {
-        aside::begin(&self.path, NODE_FILE).map_err(|source| DataDirError::Io {
+        aside::start(&self.path, NODE_FILE).map_err(|source| DataDirError::Io {
             path: self.path.clone(),
             source,
         })?;

@@ -30,7 +30,7 @@ pub struct Segment {
     pub is_discontinuous: bool,
     /// The wall-clock start time for `EXT-X-PROGRAM-DATE-TIME`, such as `2026-01-31T23:59:59.999Z`, if it is to be
     /// included.
-    pub began_at: Option<String>,
+    pub program_date_time: Option<String>,
 }
 
 /// A playlist of segments.
@@ -80,8 +80,8 @@ impl MediaPlaylist {
                 let _ = writeln!(text, "#EXT-X-MAP:URI=\"{}\"", segment.init_uri);
                 init_uri = Some(&segment.init_uri);
             }
-            if let Some(began_at) = &segment.began_at {
-                let _ = writeln!(text, "#EXT-X-PROGRAM-DATE-TIME:{began_at}");
+            if let Some(program_date_time) = &segment.program_date_time {
+                let _ = writeln!(text, "#EXT-X-PROGRAM-DATE-TIME:{program_date_time}");
             }
             let (seconds, ms) = (segment.duration_ms / 1000, segment.duration_ms % 1000);
             let _ = writeln!(text, "#EXTINF:{seconds}.{ms:03},\n{}", segment.uri);
@@ -104,7 +104,7 @@ mod tests {
             init_uri: init.to_owned(),
             duration_ms: 1000 + number,
             is_discontinuous,
-            began_at: (number == 2).then(|| "2026-01-31T23:59:59.999Z".to_owned()),
+            program_date_time: (number == 2).then(|| "2026-01-31T23:59:59.999Z".to_owned()),
         };
         let playlist = MediaPlaylist {
             first_number: 7,

@@ -26,7 +26,7 @@ const SOUND: &[&str] = &[
     "aac",
 ];
 /// The simulated start time of the stream, in milliseconds since 1970.
-const BEGAN_AT_MS: u64 = 1_797_610_366_958;
+const START_TIME_MS: u64 = 1_797_610_366_958;
 
 fn ffmpeg(program: &str, arguments: &[&str]) -> String {
     let mut command = Command::new(program);
@@ -100,9 +100,9 @@ fn take_in(file: &Path) -> (Bytes, Vec<Fragment>) {
     for piece in pieces {
         match piece {
             Piece::Header(bytes) => header = bytes,
-            Piece::FragmentBegins { timecode_ms } => at_ms = timecode_ms,
+            Piece::FragmentStart { timecode_ms } => at_ms = timecode_ms,
             Piece::Data(bytes) => data.extend_from_slice(&bytes),
-            Piece::FragmentEnds {
+            Piece::FragmentEnd {
                 frames: count,
                 keyframe_first,
                 ..
@@ -190,7 +190,7 @@ fn check(name: &str, inputs: &[&str], codecs: &str) {
         media_segment(
             &described,
             &fragment.frames,
-            BEGAN_AT_MS + fragment.at_ms,
+            START_TIME_MS + fragment.at_ms,
             number,
         )
     });
@@ -201,7 +201,7 @@ fn check(name: &str, inputs: &[&str], codecs: &str) {
 
     let mut clip = Clip::new(described);
     for fragment in &fragments {
-        clip.push(&fragment.frames, BEGAN_AT_MS + fragment.at_ms);
+        clip.push(&fragment.frames, START_TIME_MS + fragment.at_ms);
     }
     let data = fragments
         .iter()

@@ -61,12 +61,12 @@ fn main() -> io::Result<()> {
     for (name, scope, policy) in KINDS {
         let index = filled(subscriptions, MATCHING, *scope, *policy);
         let groups = (subscriptions / MATCHING).max(1);
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut found = 0;
         for message in 0..MESSAGES {
             found += match_message(&index, message.wrapping_mul(7_919) % groups);
         }
-        let each_us = begun.elapsed().as_secs_f64() * 1e6 / f64::from(MESSAGES);
+        let each_us = started.elapsed().as_secs_f64() * 1e6 / f64::from(MESSAGES);
         let matching = f64::from(found) / f64::from(MESSAGES);
         writeln!(
             out,
@@ -74,11 +74,11 @@ fn main() -> io::Result<()> {
         )?;
     }
     let before = resident_mib();
-    let begun = Instant::now();
+    let started = Instant::now();
     let index = filled(MANY, 1, FilterScope::MessageAttributes, |group| {
         format!(r#"{{"tenant":["t{group}"]}}"#)
     });
-    let each_us = begun.elapsed().as_secs_f64() * 1e6 / f64::from(MANY);
+    let each_us = started.elapsed().as_secs_f64() * 1e6 / f64::from(MANY);
     writeln!(
         out,
         "{MANY} simple ones, each with a value of its own: {:.0} MiB, {each_us:.1} us to put one in",

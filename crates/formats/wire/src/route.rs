@@ -324,7 +324,7 @@ fn target(headers: &HeaderMap) -> Option<(&str, &str)> {
     let target = headers.get(&TARGET)?.to_str().unwrap_or("");
     let is_form = content_type(headers)
         .get(..FORM.len())
-        .is_some_and(|begin| begin.eq_ignore_ascii_case(FORM));
+        .is_some_and(|head_bytes| head_bytes.eq_ignore_ascii_case(FORM));
     (!is_form).then(|| target.rsplit_once('.').unwrap_or((target, "")))
 }
 

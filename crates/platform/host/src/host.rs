@@ -50,7 +50,7 @@ impl Default for Process {
 
 impl Process {
     /// Ends long polls and streaming responses, and prevents later ones from waiting.
-    pub fn begin_draining(&self) {
+    pub fn start_draining(&self) {
         self.draining.send_replace(true);
     }
 

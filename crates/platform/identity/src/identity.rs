@@ -262,13 +262,13 @@ impl Identity {
         let requested_at = Instant::now();
         let catch_up = async {
             let mut last_catch_up = self.last_catch_up.lock().await;
-            if last_catch_up.is_some_and(|began| began > requested_at) {
+            if last_catch_up.is_some_and(|started| started > requested_at) {
                 return Ok(());
             }
-            let began = Instant::now();
+            let started = Instant::now();
             self.broker.catch_up_catalog().await?;
-            *last_catch_up = Some(began);
-            self.note_current(began);
+            *last_catch_up = Some(started);
+            self.note_current(started);
             Ok(())
         };
         let result = tokio::time::timeout(CATCH_UP_TIMEOUT, catch_up).await;
@@ -312,9 +312,9 @@ impl Identity {
     #[boxed]
     pub async fn stay_current(&self) {
         loop {
-            let began = Instant::now();
+            let started = Instant::now();
             if self.broker.catch_up_catalog().await.is_ok() {
-                self.note_current(began);
+                self.note_current(started);
             }
             let is_enforced = self.mode() == AuthMode::Enforce;
             tokio::time::sleep(if is_enforced {

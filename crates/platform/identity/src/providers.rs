@@ -259,7 +259,8 @@ impl Transaction<'_> {
         if outcomes.contains(&Outcome::Deny) || !outcomes.contains(&Outcome::Allow) {
             return Err(denied());
         }
-        let session = self.begin_role(&role, account, role.session_secs_max, request, keys)?;
+        let session =
+            self.create_role_session(&role, account, role.session_secs_max, request, keys)?;
         Ok(WebSession {
             role,
             account,

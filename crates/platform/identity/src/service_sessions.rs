@@ -76,7 +76,7 @@ impl Transaction<'_> {
             .keys
             .iter()
             .map(|&(key, value)| (key.to_owned(), value.to_owned()));
-        self.begin_role(&role, account, secs, session, keys.collect())
+        self.create_role_session(&role, account, secs, session, keys.collect())
     }
 
     /// Whether a role's trust policy allows a service to assume it for the resource `source_arn`.

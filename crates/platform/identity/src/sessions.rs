@@ -249,7 +249,7 @@ impl Transaction<'_> {
             ..request
         };
         let keys = source_identity.map(|name| (SOURCE_IDENTITY.to_owned(), name.to_owned()));
-        let session = self.begin_role(
+        let session = self.create_role_session(
             &role,
             account,
             secs_max,
@@ -260,7 +260,7 @@ impl Transaction<'_> {
     }
 
     /// Issues credentials for a role. The caller has already checked the trust policy.
-    pub(crate) fn begin_role(
+    pub(crate) fn create_role_session(
         &mut self,
         role: &Role,
         account: AccountId,
@@ -285,7 +285,7 @@ impl Transaction<'_> {
             keys,
             ..SessionToken::default()
         };
-        Ok(self.begin_session(token, secs))
+        Ok(self.create_session(token, secs))
     }
 
     fn session_policies(
@@ -331,7 +331,7 @@ impl Transaction<'_> {
             id: caller.user_id(),
             ..SessionToken::default()
         };
-        Ok(self.begin_session(token, secs))
+        Ok(self.create_session(token, secs))
     }
 
     /// Issues credentials for a federated user, with the permissions that both the caller and the request's policies
@@ -363,10 +363,10 @@ impl Transaction<'_> {
             tags: request.tags.iter().cloned().collect(),
             ..SessionToken::default()
         };
-        Ok(self.begin_session(token, secs))
+        Ok(self.create_session(token, secs))
     }
 
-    fn begin_session(&mut self, token: SessionToken, secs: u32) -> Session {
+    fn create_session(&mut self, token: SessionToken, secs: u32) -> Session {
         let token = SessionToken {
             access_key: ids::temporary_key(),
             secret: ids::secret(),

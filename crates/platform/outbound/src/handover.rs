@@ -49,7 +49,7 @@ impl Handover {
 }
 
 /// Marks the current delivery as in doubt. Call it just before sending the message.
-pub fn begun() {
+pub fn mark_sending() {
     Handover::note(true);
 }
 
@@ -66,19 +66,19 @@ mod tests {
     async fn sent_message_without_response_is_in_doubt() {
         let failed = || Report::retry(None, "cut off");
         let handover = Handover::default();
-        handover.during(async { begun() }).await;
+        handover.during(async { mark_sending() }).await;
         assert_eq!(handover.judge(failed()).verdict, Verdict::Unsure);
         let rejected = Report::never(Some(400), "");
         assert_eq!(handover.judge(rejected.clone()), rejected);
         let beside = async {
             settled();
-            Handover::default().during(async { begun() }).await;
+            Handover::default().during(async { mark_sending() }).await;
             assert!(!Handover::current().is_open());
         };
         handover.during(beside).await;
         assert_eq!(handover.judge(failed()), failed());
         // Outside an attempt, the call has no effect.
-        begun();
+        mark_sending();
         assert!(!Handover::current().is_open());
     }
 }

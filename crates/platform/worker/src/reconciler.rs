@@ -77,7 +77,7 @@ pub async fn reconcile<R: Routes>(broker: &Broker, routes: R) -> Infallible {
         let changes = tokio::select! {
             changes = feed.next(RESCAN_INTERVAL) => changes,
             () = reconciler.rescan.notified() => Changes::All,
-            () = broker.shutdown().begun(), if R::HANDS_OVER && !is_stopping => {
+            () = broker.shutdown().started(), if R::HANDS_OVER && !is_stopping => {
                 is_stopping = true;
                 Changes::All
             }
@@ -125,7 +125,7 @@ impl<R: Routes> Reconciler<'_, R> {
 
     /// Starts, updates or stops one worker. Returns whether the route was loaded, which can take long.
     fn update(&mut self, key: &R::Key) -> bool {
-        let is_stopping = R::HANDS_OVER && self.broker.shutdown().has_begun();
+        let is_stopping = R::HANDS_OVER && self.broker.shutdown().has_started();
         let known = self.index.dependencies.get(key);
         if let Some(watch) = self.workers.get(key) {
             if is_stopping {

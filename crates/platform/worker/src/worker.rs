@@ -99,7 +99,7 @@ where
             continue;
         }
         let delivery = shutdown.track_delivery();
-        if shutdown.has_begun() {
+        if shutdown.has_started() {
             drop(delivery);
             source.changed(&config).await;
             continue;

@@ -163,7 +163,7 @@ pub(crate) async fn for_console(
     let mut call = Call::new(gateway, head, budget);
     let request = call.route.read(&gateway.apis, head, body);
     call.audit = gateway.audit.as_ref().map(|audit| {
-        Box::new(audit.begin(
+        Box::new(audit.start_record(
             &call.route,
             (head, body),
             Some(&caller),
@@ -227,7 +227,7 @@ impl<'a> Call<'a> {
                 .map(|parsed| client.caller(gateway, head, parsed.as_ref())),
         };
         self.audit = gateway.audit.as_ref().map(|audit| {
-            Box::new(audit.begin(
+            Box::new(audit.start_record(
                 &self.route,
                 (head, body),
                 caller.as_ref().ok(),

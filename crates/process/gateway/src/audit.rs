@@ -177,7 +177,7 @@ impl Audit {
 
     /// Starts the record of a service call. `claimed` is the caller that the request claims to be from, and `signature`
     /// its signature, if parsed. With `is_manual`, as for the console, every call except a read counts as a change.
-    pub(crate) fn begin(
+    pub(crate) fn start_record(
         self: &Arc<Self>,
         route: &Route,
         (head, body): (&Parts, &[u8]),
@@ -224,7 +224,7 @@ impl Audit {
     ) {
         let request_id = random::uuid().text();
         let is_change = of_service.is_some_and(|operation| operation.is_change)
-            || (name != BACKUP_FETCH && OPERATIONS.iter().any(|begin| name.starts_with(begin)));
+            || (name != BACKUP_FETCH && OPERATIONS.iter().any(|start| name.starts_with(start)));
         let called = (OPERATED, Cow::Owned(shortened(name)));
         let call = Call {
             address: Some(peer.to_canonical()),

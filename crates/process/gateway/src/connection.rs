@@ -154,7 +154,7 @@ impl Connection {
     }
 
     /// Records that a request head is complete. The request ends when the guard is dropped.
-    pub(crate) fn begin_request(self: &Arc<Self>, is_h2: bool) -> RequestGuard {
+    pub(crate) fn start_request(self: &Arc<Self>, is_h2: bool) -> RequestGuard {
         if is_h2 && !self.is_h2.load(Ordering::Relaxed) {
             self.is_h2.store(true, Ordering::Relaxed);
         }
@@ -355,7 +355,7 @@ mod tests {
         );
         let idle = connection();
         idle.bytes_read();
-        drop(idle.begin_request(false));
+        drop(idle.start_request(false));
         assert!(!idle.is_overdue(IDLE_SECS_MAX));
         assert!(idle.is_overdue(IDLE_SECS_MAX + 1));
         let silent = connection();
@@ -397,7 +397,7 @@ mod tests {
     fn request_in_flight_times_out_only_if_the_client_stops_reading() {
         let connection = connection();
         connection.bytes_read();
-        let guard = connection.begin_request(false);
+        let guard = connection.start_request(false);
         assert!(!connection.is_overdue(u32::MAX - 1));
         connection.write_stalled();
         assert!(connection.is_overdue(WRITE_STALL_SECS_MAX + 1));
@@ -412,7 +412,7 @@ mod tests {
     #[test]
     fn http2_frames_do_not_start_the_head_timeout() {
         let connection = connection();
-        drop(connection.begin_request(true));
+        drop(connection.start_request(true));
         connection.bytes_read();
         assert!(!connection.is_overdue(HEAD_READ_SECS_MAX + 1));
     }

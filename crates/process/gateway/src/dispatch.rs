@@ -24,7 +24,7 @@ pub(crate) async fn handle(
     request: Request<IncomingBody>,
 ) -> HttpResponse {
     let is_h2 = request.version() == http::Version::HTTP_2;
-    let in_flight = connection.begin_request(is_h2);
+    let in_flight = connection.start_request(is_h2);
     let (head, body) = request.into_parts();
     let is_head = head.method == Method::HEAD;
     let terms = connection.terms();

@@ -146,7 +146,7 @@ impl Listening {
     #[boxed]
     pub async fn stop(self, drain_max: Duration) {
         self.accepting.iter().for_each(JoinHandle::abort);
-        self.port.gateway.process.begin_draining();
+        self.port.gateway.process.start_draining();
         self.port.draining.store(true, Ordering::SeqCst);
         self.port.connections.wake_all();
         let drained = async {
@@ -302,7 +302,7 @@ impl Leave {
         let mut handshake = pin!(tls.accept(stream));
         let (mut is_known, mut is_draining) = (false, false);
         let shaken = poll_fn(|cx| {
-            if self.begins_to_drain(cx, &mut is_known, &mut is_draining) {
+            if self.poll_drain_started(cx, &mut is_known, &mut is_draining) {
                 return Poll::Ready(None);
             }
             if Pin::new(&mut under_way.displaced).poll(cx).is_ready() {
@@ -344,7 +344,7 @@ impl Leave {
         let mut http = pin!(self.port.http.serve_connection(io, service));
         let (mut is_known, mut is_draining) = (false, false);
         let served = poll_fn(|cx| {
-            if self.begins_to_drain(cx, &mut is_known, &mut is_draining) {
+            if self.poll_drain_started(cx, &mut is_known, &mut is_draining) {
                 http.as_mut().graceful_shutdown();
             }
             http.as_mut().poll(cx)
@@ -356,7 +356,7 @@ impl Leave {
 
     /// Returns true once, when the listener starts to drain. Checking a flag on each poll is cheaper than a channel
     /// that every connection waits on.
-    fn begins_to_drain(
+    fn poll_drain_started(
         &self,
         cx: &Context<'_>,
         is_known: &mut bool,

@@ -71,11 +71,11 @@ mod tests {
     use super::*;
 
     async fn seconds(stream: impl Future) -> u64 {
-        let begun = Instant::now();
+        let started = Instant::now();
         HAS_MOVED
             .scope(Cell::new(false), until_stalled(stream))
             .await;
-        begun.elapsed().as_secs()
+        started.elapsed().as_secs()
     }
 
     #[tokio::test(start_paused = true)]

@@ -324,9 +324,9 @@ mod tests {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let begun = rcgen::date_time_ymd(1970, 1, 1) + now.unwrap() - Duration::from_secs(3_600);
-        params.not_before = begun;
-        params.not_after = begun + good;
+        let started = rcgen::date_time_ymd(1970, 1, 1) + now.unwrap() - Duration::from_secs(3_600);
+        params.not_before = started;
+        params.not_after = started + good;
         let certificate = params.self_signed(&key).unwrap();
         std::fs::write(dir.join("c"), certificate.pem()).unwrap();
         std::fs::write(dir.join("k"), key.serialize_pem()).unwrap();

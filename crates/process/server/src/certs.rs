@@ -16,7 +16,7 @@ use crate::files;
 const CA: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
 /// Certificates are backdated by this much, for peers whose clock is behind.
-pub(crate) const BEGUN_BEFORE: Duration = Duration::from_secs(86_400);
+pub(crate) const BACKDATE: Duration = Duration::from_secs(86_400);
 
 /// Why certificates could not be created.
 #[derive(Debug, Error)]
@@ -90,7 +90,7 @@ pub(crate) fn good_from_now(params: &mut CertificateParams, good_for: Duration) 
     // rcgen uses another crate's time type, so the current time is computed from the Unix epoch.
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = rcgen::date_time_ymd(1970, 1, 1) + since.unwrap_or_default();
-    params.not_before = now - BEGUN_BEFORE;
+    params.not_before = now - BACKDATE;
     params.not_after = now + good_for;
 }
 

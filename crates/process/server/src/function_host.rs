@@ -44,9 +44,9 @@ pub(crate) async fn run(host: &Host, config: &Config, http: SocketAddr) -> Strin
         return error.message.to_string();
     }
     let shutdown = host.broker().shutdown();
-    while !shutdown.has_begun() {
+    while !shutdown.has_started() {
         match run_once(host, config, http).await {
-            Ok(_) if shutdown.has_begun() => {}
+            Ok(_) if shutdown.has_started() => {}
             Ok(status) => warn!(%status, "the function host exited; restarting it"),
             Err(error) => warn!(%error, "failed to start the function host; retrying"),
         }
@@ -98,7 +98,7 @@ async fn run_once(host: &Host, config: &Config, http: SocketAddr) -> io::Result<
     tokio::select! {
         status = child.wait() => return status,
         never = renew_credentials(host, &credentials) => match never {},
-        () = shutdown.begun() => {}
+        () = shutdown.started() => {}
     }
     // The host finishes its invocations, which may belong to functions that other nodes own.
     if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {

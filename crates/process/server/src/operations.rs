@@ -94,7 +94,7 @@ async fn begin_backup(
     master_keys: Option<MasterKeys>,
     with_cut: bool,
 ) -> AdminResponse {
-    let partitions = match operator.backup_begin().await {
+    let partitions = match operator.backup_watermarks().await {
         Ok(partitions) => partitions.into_iter(),
         Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
     };

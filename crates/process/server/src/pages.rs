@@ -104,7 +104,7 @@ impl Pages {
     }
 
     /// Makes the node report that it is not ready, so that load balancers send it no new clients.
-    pub(crate) fn begin_stopping(&self) {
+    pub(crate) fn start_stopping(&self) {
         self.stopping.store(true, Ordering::SeqCst);
     }
 

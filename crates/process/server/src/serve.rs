@@ -142,7 +142,7 @@ pub enum Ending {
 ///
 /// The port opens before the node has found its peers, so that it can respond to liveness probes.
 pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<Ending, ServeError> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut signals = Signals::new()?;
     process::raise_file_limit();
     let _directory = DevDirectory::prepare(&config).map_err(ServeError::Startup)?;
@@ -169,7 +169,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         http,
         (&ways, environment),
         audit_records,
-        begun,
+        started_at,
     ));
     let name = tokio::select! {
         never = following => match never {},
@@ -199,7 +199,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     };
     info!(signal = name, "stopping");
     let stopping = async {
-        pages.begin_stopping();
+        pages.start_stopping();
         // Workers and function hosts need the listener to deliver their results.
         tokio::select! {
             () = pages.finish_work() => {}
@@ -301,7 +301,7 @@ pub(crate) async fn run(
     http: SocketAddr,
     (ways, environment): (&Transports, Environment),
     audit_records: Option<mpsc::Receiver<Bytes>>,
-    begun: Instant,
+    started_at: Instant,
 ) -> ServeError {
     let time_zones = match Loader::open(&config.time_zones) {
         Ok(loader) => loader,
@@ -386,7 +386,7 @@ pub(crate) async fn run(
         .map(|exporter| supervisor.run("trace-export", &host, move |host| exporter.run(host)));
     let serving = async {
         tokio::join!(
-            has_time.then(|()| be_ready(pages, &host, config, http, begun)),
+            has_time.then(|()| be_ready(pages, &host, config, http, started_at)),
             supervisor.run("identity", &host, |host| host.identity().stay_current()),
             supervisor.run("quotas", &host, |host| host.quotas.run()),
             supervisor.run("delivery-status", &host, |host| host.deliveries.run()),
@@ -474,7 +474,13 @@ async fn start(config: &Config, environment: Environment) -> Result<Node, StartE
 }
 
 /// Waits until the node is ready, and then notifies the services.
-async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr, begun: Instant) {
+async fn be_ready(
+    pages: &Pages,
+    host: &Host,
+    config: &Config,
+    http: SocketAddr,
+    started_at: Instant,
+) {
     let (broker, identity) = (host.broker(), host.identity());
     let is_mode_stored = auth::settle(host, config).await;
     pages.let_callers_in();
@@ -485,7 +491,7 @@ async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr,
         info!("{}", doctor::IN_CLEAR);
     }
     info!(
-        after_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
+        after_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
         "ready"
     );
     greeting::greet(config, http, identity.mode());
@@ -500,7 +506,7 @@ async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr,
 
 /// Stops accepting clients, finishes the requests in flight, ends deliveries, and transfers leaderships.
 async fn stop(listening: Listening, pages: &Pages) -> Ending {
-    pages.begin_stopping();
+    pages.start_stopping();
     let stopped = async {
         let services = pages.host().into_iter().flat_map(|host| host.services());
         let services = join_all(services.map(|service| service.stop()));

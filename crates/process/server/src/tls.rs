@@ -211,7 +211,7 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<(), TlsStartError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::certs::BEGUN_BEFORE;
+    use crate::certs::BACKDATE;
 
     fn at(dir: &Path) -> Tls {
         Tls {
@@ -231,8 +231,8 @@ mod tests {
         start(&tls, None).unwrap();
         assert_eq!(std::fs::read(&tls.certificate).unwrap(), made);
         let in_years = SystemTime::now() + GOOD_FOR;
-        assert_eq!(loaded.validity(in_years - BEGUN_BEFORE), Validity::Good);
-        assert_eq!(loaded.validity(in_years + BEGUN_BEFORE), Validity::Ended);
+        assert_eq!(loaded.validity(in_years - BACKDATE), Validity::Good);
+        assert_eq!(loaded.validity(in_years + BACKDATE), Validity::Ended);
         let mode = std::os::unix::fs::PermissionsExt::mode(
             &std::fs::metadata(&tls.key).unwrap().permissions(),
         );

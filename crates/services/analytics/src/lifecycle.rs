@@ -30,7 +30,7 @@ impl Application {
         self.restore = restore;
         self.status = Status::Starting;
         self.last_error = None;
-        Ok(self.begin_operation("StartApplication", now_ms))
+        Ok(self.start_operation("StartApplication", now_ms))
     }
 
     /// The path of the savepoint or checkpoint that `restore` selects.
@@ -68,7 +68,7 @@ impl Application {
             self.stop_with_savepoint(now_ms)?;
             self.status = Status::Stopping;
         }
-        Ok(self.begin_operation("StopApplication", now_ms))
+        Ok(self.start_operation("StopApplication", now_ms))
     }
 
     /// Abandons the pending stop and its snapshot.
@@ -140,7 +140,7 @@ impl Application {
         let before = self.version;
         self.version += 1;
         self.updated_ms = now_ms;
-        let id = self.begin_operation("UpdateApplication", now_ms);
+        let id = self.start_operation("UpdateApplication", now_ms);
         if let Some(operation) = self.operations.last_mut() {
             operation.versions = Some((before, self.version));
         }

@@ -303,7 +303,7 @@ impl Application {
     }
 
     /// Records a new operation, and cancels the one in progress. Returns its id.
-    pub(crate) fn begin_operation(&mut self, name: &str, at_ms: u64) -> String {
+    pub(crate) fn start_operation(&mut self, name: &str, at_ms: u64) -> String {
         self.end_operation(at_ms, Outcome::Cancelled);
         let id = levada_types::hex(&rand::random::<[u8; 10]>());
         self.operations.push(Operation {
@@ -383,7 +383,7 @@ mod tests {
     fn operation_history_is_bounded() {
         let mut row = Application::default();
         for number in 0..OPERATIONS_MAX as u64 + 5 {
-            row.begin_operation("StartApplication", number);
+            row.start_operation("StartApplication", number);
         }
         assert_eq!(row.operations.len(), OPERATIONS_MAX);
         assert_eq!(row.operations[0].outcome, Some(Outcome::Cancelled));

@@ -101,10 +101,10 @@ impl Job<'_> {
         let Some((line, column)) = problem.position else {
             return problem;
         };
-        let part = self.parts.iter().rev().find(|(begin, _)| *begin <= line);
+        let part = self.parts.iter().rev().find(|(start, _)| *start <= line);
         match part {
-            Some((begin, statement)) => statement.locate(Problem {
-                position: Some((line - begin + 1, column)),
+            Some((start, statement)) => statement.locate(Problem {
+                position: Some((line - start + 1, column)),
                 ..problem
             }),
             None => problem,

@@ -157,9 +157,9 @@ pub(crate) async fn scan_backwards(
         let ShardEnds { horizon, next, .. } = broker.shard_ends(shard, None).await?;
         let mut end = from.unwrap_or(next).min(next);
         while end > horizon {
-            let begin = end.saturating_sub(READ_MAX).max(horizon);
+            let start = end.saturating_sub(READ_MAX).max(horizon);
             let mut records = Vec::new();
-            let mut at = begin;
+            let mut at = start;
             while at < end {
                 let wanted = usize::try_from(end - at).unwrap_or(usize::MAX);
                 let read = broker
@@ -181,7 +181,7 @@ pub(crate) async fn scan_backwards(
                     return Ok(Some(cursor));
                 }
             }
-            end = begin;
+            end = start;
         }
     }
     Ok(None)

@@ -264,8 +264,8 @@ impl FromStr for Statistic {
                 .then_some(number)
                 .ok_or(InvalidStatistic)
         };
-        for (begin, kind) in kinds {
-            let Some(rest) = lower.strip_prefix(begin) else {
+        for (prefix, kind) in kinds {
+            let Some(rest) = lower.strip_prefix(prefix) else {
                 continue;
             };
             let Some(range) = rest

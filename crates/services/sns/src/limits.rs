@@ -106,7 +106,7 @@ pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The size of the RSA signing key, as in AWS's certificates. Older validators do not support elliptic curves.
 pub(crate) const SIGNING_KEY_BITS: usize = 2048;
 /// How far a self-signed certificate is backdated, for validators whose clocks are behind.
-pub(crate) const CERTIFICATE_BEGUN_BEFORE: Duration = Duration::from_secs(86_400);
+pub(crate) const CERTIFICATE_BACKDATE: Duration = Duration::from_secs(86_400);
 /// The validity period of the certificate. It is never renewed, and most validators check only the key.
 pub(crate) const CERTIFICATE_GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// Maximum size of a push payload. The highest limit of a supported platform is 5 KiB (Apple VoIP); AWS allows 8 KiB,

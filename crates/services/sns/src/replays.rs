@@ -151,24 +151,24 @@ impl Replaying {
                     None => return Ok(Step::Waits),
                 }
             }
-            _ => self.beginning(&audience, policy).await?,
+            _ => self.first_step(&audience, policy).await?,
         };
         let done = self.broker.replay(&audience.topic, step).await?;
         Ok(match done.status() {
             ReplayStatus::UnderWay => Step::Taken,
             ReplayStatus::Full => Step::Waits,
             ReplayStatus::Done => Step::Done,
-            ReplayStatus::NotBegun => Step::Over,
+            ReplayStatus::NotStarted => Step::Over,
         })
     }
 
     /// Builds the first step, which sets the replay's start position.
-    async fn beginning(
+    async fn first_step(
         &self,
         audience: &Audience,
         policy: Option<ReplayPolicy>,
     ) -> Result<Replay, RouteError> {
-        let begin_at = match policy {
+        let start_at = match policy {
             // Without a policy, only messages that were held back since the replay started, and newer ones, are
             // delivered.
             None => u64::MAX,
@@ -181,7 +181,7 @@ impl Replaying {
             }
         };
         Ok(Replay {
-            begin_at: Some(begin_at),
+            start_at: Some(start_at),
             ..self.empty_step()
         })
     }

@@ -44,16 +44,16 @@ impl Connection {
     pub(crate) async fn open(
         nodes: &Nodes,
         stream: &str,
-        began_at_ms: u64,
+        started_at_ms: u64,
         first: &Fragment,
     ) -> Result<Self, Error> {
         let client = nodes.data_client(stream).await?;
-        let began_at = format!("{}.{:03}", began_at_ms / 1000, began_at_ms % 1000);
+        let started_at = format!("{}.{:03}", started_at_ms / 1000, started_at_ms % 1000);
         let request = Request::new(SERVICE, Method::POST, "/putMedia", Bytes::new())
             .header("x-amz-content-sha256", "UNSIGNED-PAYLOAD")?
             .header("x-amzn-stream-name", stream)?
             .header("x-amzn-fragment-timecode-type", "RELATIVE")?
-            .header("x-amzn-producer-start-timestamp", &began_at)?;
+            .header("x-amzn-producer-start-timestamp", &started_at)?;
         let (body, parts) = mpsc::channel(2);
         // The channel has capacity for both. A node may not respond until it has received data.
         let _ = (

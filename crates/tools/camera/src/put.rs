@@ -146,11 +146,11 @@ impl Sending<'_> {
             };
             // The first fragment becomes available only after its last frame.
             let played_ms = first.timecode_ms + first.duration_ms;
-            let began_at_ms = reading
-                .began_at_ms
+            let started_at_ms = reading
+                .started_at_ms
                 .get_or_insert_with(|| now_ms().saturating_sub(played_ms));
             let opened =
-                Connection::open(self.nodes, &self.config.stream, *began_at_ms, first).await;
+                Connection::open(self.nodes, &self.config.stream, *started_at_ms, first).await;
             let why = match opened {
                 Ok(connection) => {
                     self.sent = 1;

@@ -207,7 +207,7 @@ impl Source {
         let (sender, fragments) = mpsc::channel(FRAGMENTS_QUEUED);
         let (output, complaints) = (child.stdout.take(), child.stderr.take());
         let source = self.clone();
-        let began_at_ms = if self.is_live {
+        let started_at_ms = if self.is_live {
             None
         } else {
             Some(now_ms().saturating_sub(tracks.lasts_ms))
@@ -220,7 +220,7 @@ impl Source {
         });
         Ok(Reading {
             fragments,
-            began_at_ms,
+            started_at_ms,
             _task: AbortOnDropHandle::new(task),
         })
     }
@@ -277,7 +277,7 @@ struct Tracks {
 pub(crate) struct Reading {
     pub(crate) fragments: mpsc::Receiver<Result<Fragment, SourceError>>,
     /// The recording's start time. `None` uses the arrival time.
-    pub(crate) began_at_ms: Option<u64>,
+    pub(crate) started_at_ms: Option<u64>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -303,9 +303,9 @@ impl Making {
     fn add(&mut self, piece: Piece) -> Option<Fragment> {
         match piece {
             Piece::Header(header) => self.header = header,
-            Piece::FragmentBegins { timecode_ms } => self.timecode_ms = timecode_ms,
+            Piece::FragmentStart { timecode_ms } => self.timecode_ms = timecode_ms,
             Piece::Data(data) => self.data.extend_from_slice(&data),
-            Piece::FragmentEnds { duration_ms, .. } => {
+            Piece::FragmentEnd { duration_ms, .. } => {
                 return Some(Fragment {
                     header: self.header.clone(),
                     timecode_ms: self.timecode_ms,

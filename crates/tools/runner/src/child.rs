@@ -156,7 +156,7 @@ impl Child {
 
     /// Waits until the child requests its first event.
     pub(crate) async fn ready(&mut self) -> Result<(), Ending> {
-        self.memory.begin();
+        self.memory.start_invocation();
         let mut is_told = false;
         let mut init_error = None;
         while self.waiting.is_empty() {
@@ -211,16 +211,16 @@ impl Child {
         let header = event.id.clone();
         // Nodes generate alphanumeric IDs.
         let id = header.to_str().unwrap_or_default();
-        let (began, deadline, timeout) = (Instant::now(), event.deadline, event.timeout);
+        let (started, deadline, timeout) = (Instant::now(), event.deadline, event.timeout);
         let start = format!("START RequestId: {id} Version: {}", self.function.version);
         if self.start_took.is_some() && self.function.task_root.is_some() {
             // A cold start's log tail includes the initialization.
             self.log.catch_up();
             self.log.note(&start);
         } else {
-            self.log.begin(&start);
+            self.log.start_invocation(&start);
         }
-        self.memory.begin();
+        self.memory.start_invocation();
         let mut event = Some(event);
         let (result, ending) = loop {
             self.hand_over(&mut event);
@@ -269,7 +269,7 @@ impl Child {
         let done = Done {
             is_error: result.is_err(),
             body: result.unwrap_or_else(|error| error),
-            log: self.report(id, began.elapsed()),
+            log: self.report(id, started.elapsed()),
             id: header.clone(),
         };
         Invoked::Done(done, ending)

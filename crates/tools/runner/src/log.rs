@@ -29,7 +29,7 @@ struct Lines {
     output: Output,
     slot: usize,
     /// The current incomplete line.
-    begun: Vec<u8>,
+    partial_line: Vec<u8>,
     /// The number of bytes dropped from that line.
     left_out: usize,
     /// Whether the last line ended with a carriage return, so that a following line feed is skipped.
@@ -55,7 +55,7 @@ impl Log {
             lines: Lines {
                 output,
                 slot,
-                begun: Vec::new(),
+                partial_line: Vec::new(),
                 left_out: 0,
                 has_returned: false,
                 tail: Vec::new(),
@@ -107,7 +107,7 @@ impl Log {
     }
 
     /// Starts a new invocation, whose tail excludes earlier output.
-    pub(crate) fn begin(&mut self, line: &str) {
+    pub(crate) fn start_invocation(&mut self, line: &str) {
         self.read();
         self.lines.end_line();
         self.lines.tail.clear();
@@ -165,29 +165,29 @@ impl Lines {
     }
 
     fn extend(&mut self, chunk: &[u8]) {
-        let remaining = LINE_BYTES_MAX - self.begun.len();
+        let remaining = LINE_BYTES_MAX - self.partial_line.len();
         let (taken, left) = chunk.split_at(chunk.len().min(remaining));
-        self.begun.extend_from_slice(taken);
+        self.partial_line.extend_from_slice(taken);
         self.left_out += left.len();
     }
 
     /// Ends the incomplete line, if any.
     fn end_line(&mut self) {
-        if !self.begun.is_empty() {
+        if !self.partial_line.is_empty() {
             self.emit();
         }
         self.is_continuation = false;
     }
 
     fn emit(&mut self) {
-        let mut line = std::mem::take(&mut self.begun);
+        let mut line = std::mem::take(&mut self.partial_line);
         if self.left_out > 0 {
             let left_out = std::mem::take(&mut self.left_out);
             line.extend_from_slice(format!(" … ({left_out} more bytes truncated)").as_bytes());
         }
         self.tell(&line);
         line.clear();
-        self.begun = line;
+        self.partial_line = line;
     }
 
     fn tell(&mut self, line: &[u8]) {
@@ -226,19 +226,19 @@ mod tests {
     async fn tail_has_only_lines_of_its_invocation() {
         let (mut log, mut writer) = log();
         writer.write_all(b"before\nbegun").unwrap();
-        log.begin("START");
+        log.start_invocation("START");
         writer.write_all(b"one\r\ntwo").unwrap();
         log.catch_up();
         log.note("END");
         assert_eq!(log.tail(), b"START\none\ntwo\nEND\n");
-        log.begin("START");
+        log.start_invocation("START");
         assert_eq!(log.tail(), b"START\n");
     }
 
     #[tokio::test]
     async fn carriage_returns_split_traceback_lines() {
         let (mut log, mut writer) = log();
-        log.begin("START");
+        log.start_invocation("START");
         for chunk in ["[ERROR] boom\rTraceback:\r", "\n\nnext\r", "\r\nlast"] {
             writer.write_all(chunk.as_bytes()).unwrap();
             log.read();
@@ -253,7 +253,7 @@ mod tests {
     #[tokio::test]
     async fn long_log_is_truncated_to_tail() {
         let (mut log, mut writer) = log();
-        log.begin("START");
+        log.start_invocation("START");
         for number in 0..10_000 {
             writeln!(writer, "{number}").unwrap();
             log.read();
@@ -267,7 +267,7 @@ mod tests {
     #[tokio::test]
     async fn overlong_line_is_truncated_with_notice() {
         let (mut log, mut writer) = log();
-        log.begin("START");
+        log.start_invocation("START");
         for _ in 0..48 {
             writer.write_all(&vec![b'x'; LINE_BYTES_MAX / 32]).unwrap();
             log.read();

@@ -50,7 +50,7 @@ impl Watched {
     }
 
     /// Marks the start of an invocation.
-    pub(crate) fn begin(&self) {
+    pub(crate) fn start_invocation(&self) {
         self.runs.store(true, Ordering::Relaxed);
         self.has_run.store(true, Ordering::Relaxed);
     }
@@ -110,7 +110,7 @@ impl Memory {
         let mut pause = MEMORY_SAMPLE_INTERVAL;
         loop {
             sleep(pause).await;
-            let began = Instant::now();
+            let started = Instant::now();
             let running: Vec<_> = {
                 let all = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
                 let alive = all.iter().filter_map(Weak::upgrade);
@@ -124,7 +124,7 @@ impl Memory {
             for one in running {
                 one.seen(resident.get(&one.group).copied().unwrap_or_default());
             }
-            pause = MEMORY_SAMPLE_INTERVAL.max(began.elapsed() * MEMORY_SAMPLE_TIME_DIVISOR);
+            pause = MEMORY_SAMPLE_INTERVAL.max(started.elapsed() * MEMORY_SAMPLE_TIME_DIVISOR);
         }
     }
 }
@@ -188,7 +188,7 @@ mod tests {
         let group = rustix::process::getpgrp().as_raw_nonzero().get();
         let small = memory.watch(group, 0);
         let idle = memory.watch(group, 0);
-        small.begin();
+        small.start_invocation();
         let looking = tokio::spawn(Arc::clone(&memory).run_sampler());
         small.over().await;
         assert!(small.peak_mb() > 0);

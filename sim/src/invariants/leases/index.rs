@@ -34,7 +34,7 @@ impl Invariant for Index {
     fn see(&mut self, event: &Event) -> Verdict {
         self.known.learn(event);
         match event {
-            Event::Lease(LeaseEvent::Begun { call, request }) => match request {
+            Event::Lease(LeaseEvent::Started { call, request }) => match request {
                 Call::OfOwner(owner) => {
                     let all = self.known.0.values();
                     let of_owner = all.filter(|lease| lease.owner == *owner).copied();

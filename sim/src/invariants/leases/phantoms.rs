@@ -37,7 +37,7 @@ impl Invariant for Phantoms {
     }
 
     fn see(&mut self, event: &Event) -> Verdict {
-        if let Event::Lease(LeaseEvent::Begun {
+        if let Event::Lease(LeaseEvent::Started {
             request: Call::Write(number, write),
             ..
         }) = event

@@ -12,7 +12,7 @@ use crate::lease_event::LeaseEvent;
 pub(super) struct Reads {
     known: Known,
     /// For each call in flight, the state that was known when it started.
-    begun: BTreeMap<u64, Known>,
+    known_at_start: BTreeMap<u64, Known>,
 }
 
 impl Invariant for Reads {
@@ -22,18 +22,18 @@ impl Invariant for Reads {
 
     fn see(&mut self, event: &Event) -> Verdict {
         match event {
-            Event::Lease(LeaseEvent::Begun { call, .. }) => {
-                self.begun.insert(*call, self.known.clone());
+            Event::Lease(LeaseEvent::Started { call, .. }) => {
+                self.known_at_start.insert(*call, self.known.clone());
             }
             Event::Lease(LeaseEvent::NoResponse { call }) => {
-                self.begun.remove(call);
+                self.known_at_start.remove(call);
             }
             Event::Lease(LeaseEvent::Completed {
                 call,
                 request,
                 response,
             }) => {
-                let then = self.begun.remove(call).unwrap_or_default();
+                let then = self.known_at_start.remove(call).unwrap_or_default();
                 for (number, lease) in shown(event) {
                     then.allows(number, lease.as_ref())
                         .map_err(|what| format!("{request:?} was answered {response:?}: {what}"))?;

@@ -60,7 +60,7 @@ impl Invariant for AcknowledgedRecords {
         };
         self.sweeps.see(event);
         match event {
-            StreamEvent::PutBegun { records } => {
+            StreamEvent::PutStarted { records } => {
                 self.put
                     .extend(records.iter().map(|sent| (sent.number, *sent)));
                 Ok(())

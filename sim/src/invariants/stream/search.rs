@@ -51,17 +51,17 @@ impl Invariant for Search {
             }
             Event::Stream(StreamEvent::Searched {
                 shard,
-                begun_ms,
+                started_ms,
                 since_ms,
                 next,
                 since,
                 ..
             }) => {
                 let taken = self.taken.entry(*shard).or_default();
-                let before = taken.range(..begun_ms).next_back();
+                let before = taken.range(..started_ms).next_back();
                 if let Some((at, last)) = before.filter(|(_, last)| *last >= next) {
                     return Err(format!(
-                        "the end of shard {shard} was told at {begun_ms} ms to be {next}, and {last} was known at {at} ms"
+                        "the end of shard {shard} was told at {started_ms} ms to be {next}, and {last} was known at {at} ms"
                     ));
                 }
                 let arrived = self.arrived.entry(*shard).or_default();

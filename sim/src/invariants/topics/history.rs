@@ -16,7 +16,7 @@ type Moment = u64;
 struct State {
     /// `None` if the subscription is deleted.
     filter: Option<Filter>,
-    begun: Moment,
+    started: Moment,
     answered: Option<Moment>,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Life {
 #[derive(Clone, Copy, Debug)]
 struct Published {
     topic: &'static str,
-    begun: Moment,
+    started: Moment,
     acknowledged: Option<Moment>,
 }
 
@@ -62,7 +62,7 @@ impl History {
         self.now += 1;
         let now = self.now;
         match event {
-            TopicEvent::SubscribeBegun { queue } => {
+            TopicEvent::SubscribeStarted { queue } => {
                 self.open.entry(queue).or_default().push(now);
             }
             TopicEvent::Subscribed {
@@ -72,32 +72,34 @@ impl History {
             } => {
                 let open = self.open.entry(queue).or_default();
                 // Any of the unacknowledged requests may have created the subscription.
-                let begun = open.first().copied().unwrap_or(now);
+                let started = open.first().copied().unwrap_or(now);
                 open.pop();
                 self.lives.entry(*subscription).or_insert_with(|| Life {
                     queue,
                     states: vec![State {
                         filter: Some(*filter),
-                        begun,
+                        started,
                         answered: Some(now),
                     }],
                 });
             }
-            TopicEvent::FilterBegun {
+            TopicEvent::SetFilterStarted {
                 subscription,
                 filter,
-            } => self.begin(*subscription, Some(*filter)),
-            TopicEvent::UnsubscribeBegun { subscription } => self.begin(*subscription, None),
+            } => self.start_transition(*subscription, Some(*filter)),
+            TopicEvent::UnsubscribeStarted { subscription } => {
+                self.start_transition(*subscription, None)
+            }
             TopicEvent::FilterSet { subscription } | TopicEvent::Unsubscribed { subscription } => {
                 let life = self.lives.get_mut(subscription);
                 if let Some(state) = life.and_then(|life| life.states.last_mut()) {
                     state.answered = Some(now);
                 }
             }
-            TopicEvent::PublishBegun { number, topic } => {
+            TopicEvent::PublishStarted { number, topic } => {
                 self.published.entry(*number).or_insert(Published {
                     topic,
-                    begun: now,
+                    started: now,
                     acknowledged: None,
                 });
             }
@@ -115,12 +117,12 @@ impl History {
         }
     }
 
-    fn begin(&mut self, subscription: u64, filter: Option<Filter>) {
-        let begun = self.now;
+    fn start_transition(&mut self, subscription: u64, filter: Option<Filter>) {
+        let started = self.now;
         if let Some(life) = self.lives.get_mut(&subscription) {
             life.states.push(State {
                 filter,
-                begun,
+                started,
                 answered: None,
             });
         }
@@ -159,7 +161,7 @@ impl Life {
             return Due::MustNot;
         }
         let (from, to) = (
-            published.begun,
+            published.started,
             published.acknowledged.unwrap_or(Moment::MAX),
         );
         let ends = |state: Option<&State>| {
@@ -169,7 +171,7 @@ impl Life {
         let may_be_absent = ends(self.states.first()) >= from;
         let mut met = vec![false; usize::from(may_be_absent)];
         for (index, state) in self.states.iter().enumerate() {
-            if state.begun <= to && ends(self.states.get(index + 1)) >= from {
+            if state.started <= to && ends(self.states.get(index + 1)) >= from {
                 met.push(
                     state
                         .filter

@@ -36,7 +36,7 @@ pub(super) async fn call(
     form: Form,
 ) -> Option<Response> {
     let call = shared.take_number();
-    shared.note(Event::Lease(LeaseEvent::Begun { call, request }));
+    shared.note(Event::Lease(LeaseEvent::Started { call, request }));
     let pending = shared.access.call(machine, move |broker| async move {
         let table = find(&broker).await?;
         match request {

@@ -149,7 +149,7 @@ impl Follower {
     }
 
     async fn search(&mut self, machine: MachineId, shard: ShardRow) {
-        let (number, begun_ms) = (shard.number, trace::now_ms());
+        let (number, started_ms) = (shard.number, trace::now_ms());
         let known = self.arrived_ms.get(&number).copied();
         let by_time = self.random.per_mille(700);
         let offset = self.random.within(0..=2 * SEARCH_MS);
@@ -165,7 +165,7 @@ impl Follower {
         };
         self.shared.note(Event::Stream(StreamEvent::Searched {
             shard: number,
-            begun_ms,
+            started_ms,
             since_ms,
             horizon: ends.horizon,
             next: ends.next,

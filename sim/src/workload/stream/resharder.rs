@@ -64,11 +64,11 @@ async fn change(broker: &Broker, draw: Draw) -> Option<(Step, bool)> {
         return None;
     }
     let step = choose(&stream, draw)?;
-    let begun = match &step {
+    let started = match &step {
         Step::Reshard(step) => broker.reshard(&stream, step.clone()).await,
         Step::Count(count) => broker.update_shard_count(&stream, *count).await,
     };
-    Some((step, matches!(begun, Ok(Ok(_)))))
+    Some((step, matches!(started, Ok(Ok(_)))))
 }
 
 fn choose(stream: &Stream, draw: Draw) -> Option<Step> {

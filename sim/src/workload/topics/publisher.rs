@@ -77,7 +77,7 @@ async fn publish(
         id[..8].copy_from_slice(&random.within(0..=u64::MAX).to_be_bytes());
         id[8..].copy_from_slice(&message.number.to_be_bytes());
         tried.push((*message, id));
-        shared.note(Event::Topic(TopicEvent::PublishBegun {
+        shared.note(Event::Topic(TopicEvent::PublishStarted {
             number: message.number,
             topic: plan.name,
         }));

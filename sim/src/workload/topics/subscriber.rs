@@ -69,7 +69,7 @@ impl Subscriber {
     async fn subscribe(&mut self, queue: &'static str) {
         let (filter, plan) = (self.draw(), self.plan);
         loop {
-            self.note(TopicEvent::SubscribeBegun { queue });
+            self.note(TopicEvent::SubscribeStarted { queue });
             let machine = self.random.index(self.shared.access.machines());
             let pending = self.shared.access.call(machine, move |broker| async move {
                 subscribe(&broker, plan, queue, filter).await
@@ -89,7 +89,7 @@ impl Subscriber {
 
     async fn filter(&mut self, subscription: u64) {
         let filter = self.draw();
-        self.note(TopicEvent::FilterBegun {
+        self.note(TopicEvent::SetFilterStarted {
             subscription,
             filter,
         });
@@ -111,7 +111,7 @@ impl Subscriber {
             return;
         };
         let plan = self.plan;
-        self.note(TopicEvent::UnsubscribeBegun { subscription });
+        self.note(TopicEvent::UnsubscribeStarted { subscription });
         loop {
             let machine = self.random.index(self.shared.access.machines());
             let pending = self.shared.access.call(machine, move |broker| async move {

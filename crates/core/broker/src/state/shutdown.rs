@@ -17,7 +17,7 @@ const RELEASE_MAX: Duration = Duration::from_secs(1);
 /// The shutdown of one node's workers.
 #[derive(Default)]
 pub struct Shutdown {
-    begun: CancellationToken,
+    started: CancellationToken,
     expired: CancellationToken,
     deliveries: TaskTracker,
     long_work: TaskTracker,
@@ -25,13 +25,13 @@ pub struct Shutdown {
 
 impl Shutdown {
     /// Whether workers must not take new work.
-    pub fn has_begun(&self) -> bool {
-        self.begun.is_cancelled()
+    pub fn has_started(&self) -> bool {
+        self.started.is_cancelled()
     }
 
     /// Waits for [`Self::has_started`].
-    pub async fn begun(&self) {
-        self.begun.cancelled().await;
+    pub async fn started(&self) {
+        self.started.cancelled().await;
     }
 
     /// Waits until workers must release what they still hold.
@@ -52,7 +52,7 @@ impl Shutdown {
     /// Stops new work and waits for the rest. If that takes long, `step_down` lets other nodes take new work meanwhile.
     pub async fn run(&self, step_down: impl Future<Output = ()>) {
         let deadline = Instant::now() + LONG_WORK_MAX;
-        self.begun.cancel();
+        self.started.cancel();
         self.deliveries.close();
         self.long_work.close();
         let idle = async || {

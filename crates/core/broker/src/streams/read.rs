@@ -396,12 +396,12 @@ async fn read_here(
             Some(LogSlice::Block(block)) => {
                 let id = block_id(group.id(), block);
                 let this = ahead.take().filter(|read| read.id == id);
-                let this = this.unwrap_or_else(|| records_of.begin(id));
+                let this = this.unwrap_or_else(|| records_of.start_read(id));
                 // Read ahead: a reader that has needed more than one block will need the next one too, in this call or
                 // the next.
                 if !records.is_empty() {
                     let behind = group.read(|p| p.block_behind(block));
-                    ahead = behind.map(|block| records_of.begin(block_id(group.id(), block)));
+                    ahead = behind.map(|block| records_of.start_read(block_id(group.id(), block)));
                 }
                 let read = records_of.block_from(group, this, next).await;
                 if read.is_none() && group.read(|p| p.tiered_object(log, next).is_some()) {

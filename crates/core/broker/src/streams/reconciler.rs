@@ -97,7 +97,7 @@ async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
     let retention_hours = row.retention_hours;
     row.shards
         .retain(|shard| !has_expired(retention_hours, shard, now_ms));
-    if begin_queues(broker, &mut row, now_ms).await? {
+    if init_queue_starts(broker, &mut row, now_ms).await? {
         // The next step configures the shards from the stored row.
         return broker.change_stream(row).await.map(|_| ());
     }
@@ -121,7 +121,7 @@ fn is_unsettled(queue: &StreamQueueRow) -> bool {
 }
 
 /// Sets the start positions of new queues in the existing shards. Returns whether there were any new queues.
-async fn begin_queues(
+async fn init_queue_starts(
     broker: &Broker,
     row: &mut StreamRow,
     now_ms: u64,

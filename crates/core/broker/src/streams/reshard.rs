@@ -109,12 +109,12 @@ pub(super) fn with_children(
 pub(super) fn steps_towards(row: &StreamRow, wanted: u32) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
     open.sort_by_key(|shard| hash_of(&shard.first_hash));
-    let begins: Vec<u128> = (0..wanted).map(|number| first_of(number, wanted)).collect();
+    let starts: Vec<u128> = (0..wanted).map(|number| first_of(number, wanted)).collect();
     let inside = |shard: &ShardRow| {
         let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
-        let from = begins.partition_point(|begin| *begin <= first);
-        let to = begins.partition_point(|begin| *begin <= last);
-        begins[from..to].get((to - from) / 2).copied()
+        let from = starts.partition_point(|start| *start <= first);
+        let to = starts.partition_point(|start| *start <= last);
+        starts[from..to].get((to - from) / 2).copied()
     };
     let splits: Vec<Resharding> = open
         .iter()
@@ -125,7 +125,7 @@ pub(super) fn steps_towards(row: &StreamRow, wanted: u32) -> Vec<Resharding> {
     }
     let share_of = |shard: &ShardRow| {
         let first = hash_of(&shard.first_hash);
-        begins.partition_point(|begin| *begin <= first)
+        starts.partition_point(|start| *start <= first)
     };
     open.chunk_by(|a, b| share_of(a) == share_of(b))
         .flat_map(|share| share.chunks_exact(2))
@@ -202,9 +202,9 @@ mod tests {
     #[test]
     fn hash_key_ranges_match_aws() {
         // The starting hash keys that AWS reports for a stream of three shards.
-        let begins: Vec<String> = (0..3).map(|n| first_of(n, 3).to_string()).collect();
-        assert_eq!(begins[1], "113427455640312821154458202477256070485");
-        assert_eq!(begins[2], "226854911280625642308916404954512140970");
+        let starts: Vec<String> = (0..3).map(|n| first_of(n, 3).to_string()).collect();
+        assert_eq!(starts[1], "113427455640312821154458202477256070485");
+        assert_eq!(starts[2], "226854911280625642308916404954512140970");
         assert!(is_whole(&ranges(&stream(3))));
         assert_eq!(first_of(1, 2), 1 << 127);
     }

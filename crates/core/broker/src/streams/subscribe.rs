@@ -20,12 +20,12 @@ impl Broker {
     /// Starts a subscription, replacing the consumer's previous one on any node. The receiver's `changed` fails when a
     /// later subscription replaces this one.
     #[boxed]
-    pub async fn begin_subscription(
+    pub async fn start_subscription(
         &self,
         key: SubscriptionKey,
     ) -> Result<watch::Receiver<()>, SubscribeError> {
         let (router, subscriptions) = (&self.router, &self.state.streams.subscriptions);
-        let begun = subscriptions.begin(key.clone())?;
+        let registration = subscriptions.register(key.clone())?;
         let request = peer::SubscribeRequest {
             stream: key.stream,
             registered_at: key.registered_at,
@@ -39,11 +39,11 @@ impl Broker {
             async move { is_rejected_by(router, node, body).await }
         });
         if futures::future::join_all(requests).await.contains(&true) {
-            subscriptions.withdraw(&key, begun.number);
+            subscriptions.withdraw(&key, registration.number);
             return Err(SubscribeError::TooSoon);
         }
-        if subscriptions.stays(&key, begun.number) {
-            Ok(begun.ended)
+        if subscriptions.stays(&key, registration.number) {
+            Ok(registration.ended)
         } else {
             Err(SubscribeError::TooSoon)
         }

@@ -219,7 +219,7 @@ impl<'a> Upload<'a> {
             if first != self.blocks[0].first + records.len() as u64 {
                 break;
             }
-            let read = reader.begin(block_id(group.id(), BlockRef { queue: log, first }));
+            let read = reader.start_read(block_id(group.id(), BlockRef { queue: log, first }));
             match reader.block_from(group, read, first).await {
                 Some(block) if !block.is_empty() => {
                     bytes += block.iter().map(|record| record.len() as u64).sum::<u64>();

@@ -112,7 +112,7 @@ pub struct Manifest {
     pub cluster: String,
     /// When the backup started, in milliseconds since the epoch. It contains every write that was acknowledged before.
     #[serde(rename = "began_ms")]
-    pub began_ms: u64,
+    pub started_ms: u64,
     /// Every partition, in order.
     pub partitions: Vec<FileSummary>,
     /// The wrapped data key, if the backup is encrypted.
@@ -147,7 +147,7 @@ pub struct FileSummary {
 
 impl Manifest {
     /// Creates the manifest of a new backup. `encryption` is the key with which its files are encrypted.
-    pub fn new(cluster: String, began_ms: u64, encryption: Option<WrappedKey>) -> Self {
+    pub fn new(cluster: String, started_ms: u64, encryption: Option<WrappedKey>) -> Self {
         Self {
             format_version: match encryption {
                 None => FORMAT_VERSION,
@@ -155,7 +155,7 @@ impl Manifest {
             },
             levada_version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster,
-            began_ms,
+            started_ms,
             partitions: Vec::new(),
             encryption,
         }

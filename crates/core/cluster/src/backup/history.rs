@@ -56,7 +56,7 @@ pub struct Completion {
 struct Stored {
     /// In cluster time.
     #[serde(rename = "began_ms")]
-    began_ms: u64,
+    started_ms: u64,
     interval_ms: Option<u64>,
     #[serde(default)]
     gaps: u64,
@@ -69,7 +69,7 @@ impl Operator {
             let stored: Stored = self.backup_value(kind.name())?;
             Some(Completion {
                 kind,
-                age_ms: self.backup_clock_ms().saturating_sub(stored.began_ms),
+                age_ms: self.backup_clock_ms().saturating_sub(stored.started_ms),
                 interval_ms: stored.interval_ms,
                 gaps: stored.gaps,
             })
@@ -81,7 +81,7 @@ impl Operator {
     #[boxed]
     pub async fn record_backup(&self, completion: Completion) -> Result<(), OperationError> {
         let stored = Stored {
-            began_ms: self.backup_clock_ms().saturating_sub(completion.age_ms),
+            started_ms: self.backup_clock_ms().saturating_sub(completion.age_ms),
             interval_ms: completion.interval_ms,
             gaps: completion.gaps,
         };

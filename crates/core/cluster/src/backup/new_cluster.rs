@@ -261,7 +261,7 @@ fn make_only_member(state: &mut Partition, new: &NewCluster) {
         .map(|row| PartitionRow {
             nodes: vec![new.node.0],
             leader: new.node.0,
-            begun: true,
+            started: true,
             ..row.clone()
         })
         .collect();

@@ -49,7 +49,7 @@ pub struct Restored {
     /// The number of blobs, such as schedules and S3 objects, that changed during the backup and whose data it lacks.
     pub lost_blobs: u64,
     /// When the backup started, in milliseconds since the epoch.
-    pub began_ms: u64,
+    pub started_ms: u64,
 }
 
 impl Target<'_> {
@@ -57,7 +57,7 @@ impl Target<'_> {
     pub(super) fn create(
         &self,
         partitions: usize,
-        began_ms: u64,
+        started_ms: u64,
         is_cut: bool,
         restore: impl Fn(usize, &mut NewCluster) -> Result<(), BackupError>,
     ) -> Result<Restored, BackupError> {
@@ -78,7 +78,7 @@ impl Target<'_> {
             queues: created.queues,
             gaps: created.gaps,
             lost_blobs: created.lost_blobs,
-            began_ms,
+            started_ms,
         })
     }
 }

@@ -208,7 +208,7 @@ async fn read_block(
         return Ok(block);
     }
     // A regular read replaces a damaged block with a peer's.
-    let _ = records.block_from(group, records.begin(id), 0).await;
+    let _ = records.block_from(group, records.start_read(id), 0).await;
     let block = read().await.map_err(|error| error.to_string())?;
     let block =
         block.map_err(|error| format!("{error}; use --endpoint to back up from another node"))?;

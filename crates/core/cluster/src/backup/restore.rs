@@ -13,7 +13,7 @@ pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, Backu
         .map_err(|e| BackupError::Failed(format!("{}: {e}", from.location().display())))?;
     target.create(
         manifest.partitions.len(),
-        manifest.began_ms,
+        manifest.started_ms,
         manifest.is_cut(),
         |number, new| {
             let summary = &manifest.partitions[number];

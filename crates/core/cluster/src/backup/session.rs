@@ -21,7 +21,7 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 impl Operator {
     /// The current transfer watermarks of every partition.
     #[boxed]
-    pub async fn backup_begin(&self) -> Result<BTreeMap<u32, Seen>, OperationError> {
+    pub async fn backup_watermarks(&self) -> Result<BTreeMap<u32, Seen>, OperationError> {
         let mut all = BTreeMap::new();
         for route in self.cluster.router.routes() {
             let seen = match route.serving_group() {

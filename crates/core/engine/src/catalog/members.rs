@@ -188,7 +188,7 @@ impl Members {
                 if self.rows.values().any(|row| row.peer_address == address) {
                     return Err(CommandError::AlreadyMember);
                 }
-                self.begin(at, Kind::Add, address, 0)?;
+                self.start_change(at, Kind::Add, address, 0)?;
             }
             Step::TakeOut(node) => {
                 let address = self.row(node)?.peer_address.clone();
@@ -196,7 +196,7 @@ impl Members {
                 // block all changes.
                 self.change
                     .take_if(|change| change.kind() == Kind::Add && change.node == node);
-                self.begin(at, Kind::Remove, address, node)?;
+                self.start_change(at, Kind::Remove, address, node)?;
                 self.row(node)?.leaving = true;
             }
             Step::TakenOut(node) => {
@@ -209,7 +209,7 @@ impl Members {
             }
             Step::Replace(node) => {
                 let address = self.row(node)?.peer_address.clone();
-                self.begin(at, Kind::Replace, address, node)?;
+                self.start_change(at, Kind::Replace, address, node)?;
             }
             Step::Finish(_) => {
                 self.change.take().ok_or(CommandError::NoSuchChange)?;
@@ -237,7 +237,7 @@ impl Members {
         Ok(())
     }
 
-    fn begin(
+    fn start_change(
         &mut self,
         at: Timestamp,
         kind: Kind,
@@ -429,7 +429,7 @@ mod tests {
                 partition: 1,
                 leader: nodes[0],
                 nodes,
-                begun: true,
+                started: true,
             };
             let rows = vec![row];
             change(

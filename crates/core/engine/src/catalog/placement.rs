@@ -64,7 +64,7 @@ impl Placement {
             row.nodes.sort_unstable();
             row.nodes.dedup();
             let old = self.rows.get(&row.partition);
-            row.begun |= old.is_some_and(|old| old.begun);
+            row.started |= old.is_some_and(|old| old.started);
             if old == Some(&row) {
                 continue;
             }
@@ -96,12 +96,12 @@ impl Placement {
 mod tests {
     use super::*;
 
-    fn row(partition: u32, nodes: &[u64], begun: bool) -> PartitionRow {
+    fn row(partition: u32, nodes: &[u64], started: bool) -> PartitionRow {
         PartitionRow {
             partition,
             nodes: nodes.to_vec(),
             leader: nodes[0],
-            begun,
+            started,
         }
     }
 
@@ -115,7 +115,7 @@ mod tests {
         set(&mut placement, row(1, &[3, 1, 3, 2], true)).unwrap();
         set(&mut placement, row(1, &[1, 2, 4], false)).unwrap();
         let stored = placement.row(PartitionId(1)).unwrap().clone();
-        assert_eq!((stored.nodes, stored.begun), (vec![1, 2, 4], true));
+        assert_eq!((stored.nodes, stored.started), (vec![1, 2, 4], true));
         let version = placement.version();
         set(&mut placement, row(1, &[1, 2, 4], true)).unwrap();
         assert_eq!(placement.version(), version, "nothing changed");

@@ -137,7 +137,7 @@ impl Catalog {
     ) -> Result<StreamRow, CommandError> {
         let mut row = command.row.ok_or(CommandError::Unspecified)?;
         if command.if_version == 0 {
-            self.begin_stream(at, &mut row)?;
+            self.init_stream(at, &mut row)?;
         } else {
             let old = self.stream(row.stream).ok_or(CommandError::NoSuchStream)?;
             if old.version != command.if_version {
@@ -198,7 +198,7 @@ impl Catalog {
         }
     }
 
-    fn begin_stream(&mut self, at: Timestamp, row: &mut StreamRow) -> Result<(), CommandError> {
+    fn init_stream(&mut self, at: Timestamp, row: &mut StreamRow) -> Result<(), CommandError> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self
             .stream_by_name(&row.account, &row.region, &row.name)

@@ -78,7 +78,7 @@ impl Catalog {
     ) -> Result<TableRow, CommandError> {
         let mut row = command.row.ok_or(CommandError::Unspecified)?;
         if command.if_version == 0 {
-            self.begin_table(at, &mut row)?;
+            self.init_table(at, &mut row)?;
         } else {
             let old = self.table(row.table).ok_or(CommandError::NoSuchTable)?;
             if old.version != command.if_version {
@@ -105,7 +105,7 @@ impl Catalog {
         Ok(row)
     }
 
-    fn begin_table(&mut self, at: Timestamp, row: &mut TableRow) -> Result<(), CommandError> {
+    fn init_table(&mut self, at: Timestamp, row: &mut TableRow) -> Result<(), CommandError> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self
             .table_by_name(&row.account, &row.region, &row.name)

@@ -50,12 +50,12 @@ pub(super) fn hash_key(key: &[u8]) -> Option<&[u8]> {
 
 /// Appends a range key.
 pub(super) fn push_range(key: &mut Vec<u8>, range: &[u8]) {
-    push_beginning(key, range);
+    push_range_prefix(key, range);
     key.extend([0, 0]);
 }
 
 /// Appends range key bytes without the terminator, which gives the prefix of every range key that starts with them.
-pub(super) fn push_beginning(key: &mut Vec<u8>, range: &[u8]) {
+pub(super) fn push_range_prefix(key: &mut Vec<u8>, range: &[u8]) {
     for byte in range {
         key.push(*byte);
         if *byte == 0 {

@@ -132,7 +132,7 @@ fn range_run(schema: &KeySchema, prefix: Vec<u8>, range: &RangeCondition) -> Opt
         RangeTest::Between => (at(&value), behind(&bytes(&range.high)?)),
         RangeTest::BeginsWith => {
             let mut first = prefix;
-            key::push_beginning(&mut first, &value);
+            key::push_range_prefix(&mut first, &value);
             let end = key::successor(first.clone());
             (first, end)
         }

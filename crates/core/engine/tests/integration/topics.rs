@@ -96,8 +96,8 @@ struct World {
     /// The number and start position of the latest requested replay, and the number of the latest replay that the topic
     /// partition knows.
     requested: u64,
-    begin_at: u64,
-    begun: u64,
+    start_at: u64,
+    started: u64,
     /// The next position of the running replay; 0: its start is not set yet.
     replaying: Option<u64>,
     /// Messages from this position on are deferred to the running replay.
@@ -144,8 +144,8 @@ impl World {
             positions: 0,
             bodies: 0,
             requested: 0,
-            begin_at: 0,
-            begun: 0,
+            start_at: 0,
+            started: 0,
             replaying: None,
             left_from: 0,
             owed: BTreeSet::new(),
@@ -215,7 +215,7 @@ impl World {
             Op::Archive { minutes } => self.configure(minutes.unwrap_or(0) * MINUTE_MS),
             Op::RequestReplay { everything } => {
                 self.requested += 1;
-                self.begin_at = if everything { 0 } else { u64::MAX };
+                self.start_at = if everything { 0 } else { u64::MAX };
             }
             Op::Replay { steps } => self.replay(steps),
             Op::RepeatProposal => {
@@ -280,9 +280,9 @@ impl World {
         self.used
             .insert(deduplication, (self.at_ms, published.position));
         let [.., replayed_form] = forms;
-        let begins = self.archive_ms > 0 && self.begun < self.requested;
+        let begins = self.archive_ms > 0 && self.started < self.requested;
         if begins && replayed_form.is_some() {
-            self.begin(published.position);
+            self.start_replay(published.position);
         }
         if self.replaying.is_some() && replayed_form.is_some() {
             self.owed.insert(published.position);
@@ -367,24 +367,24 @@ impl World {
     }
 
     /// Starts the requested replay, replacing a running one, and sets the first position that is deferred to it.
-    fn begin(&mut self, next_position: u64) {
+    fn start_replay(&mut self, next_position: u64) {
         self.left_from = match self.replaying {
             Some(next) => self.left_from.max(next),
             None => next_position,
         };
-        self.begun = self.requested;
+        self.started = self.requested;
         self.replaying = Some(0);
     }
 
     /// Executes steps of a replay to the FIFO queue, with two messages in each.
     fn replay(&mut self, steps: u8) {
-        if self.replaying.is_none() && self.begun == self.requested {
+        if self.replaying.is_none() && self.started == self.requested {
             self.requested += 1;
         }
         for _ in 0..steps {
-            if self.archive_ms > 0 && self.begun < self.requested {
+            if self.archive_ms > 0 && self.started < self.requested {
                 let view = self.nodes[0].partition.archive(QueueId(TOPIC));
-                self.begin(view.expect("configured").next);
+                self.start_replay(view.expect("configured").next);
             }
             let mut step = proto::Replay {
                 topic: TOPIC,
@@ -401,7 +401,7 @@ impl World {
                     step.through = scanned.last().map_or(u64::MAX, |last| last.position);
                     step.messages = scanned.iter().map(replayed).collect();
                 }
-                _ => step.begin_at = Some(self.begin_at),
+                _ => step.start_at = Some(self.start_at),
             }
             let outcome::Kind::Replay(done) = self.source(command::Kind::Replay(step)) else {
                 panic!("not replayed");

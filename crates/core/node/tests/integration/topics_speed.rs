@@ -71,7 +71,7 @@ async fn fan_out_to_ten_queues() {
         queues.push(create_queue(&broker, n).await);
     }
     let next = Arc::new(AtomicU64::new(0));
-    let begun = Instant::now();
+    let started = Instant::now();
     let publishers = (0..PUBLISHERS).map(|_| {
         let (broker, topic, queues) = (broker.clone(), topic.clone(), queues.clone());
         let next = next.clone();
@@ -111,11 +111,11 @@ async fn fan_out_to_ten_queues() {
     for publisher in publishers {
         publisher.await.expect("no panic");
     }
-    let published = begun.elapsed().as_secs_f64();
+    let published = started.elapsed().as_secs_f64();
     while counted(&broker, &queues).await < MESSAGES * QUEUES as u64 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let delivered = begun.elapsed().as_secs_f64();
+    let delivered = started.elapsed().as_secs_f64();
     let deliveries = (MESSAGES * QUEUES as u64) as f64;
     println!(
         "published {:.0}/s, delivered {:.0}/s; of {deliveries} deliveries the last came {:.2} s after the last publish",

@@ -89,7 +89,7 @@ impl Plan {
 
     /// The partitions that have a replica on a dead member, and whether it can be replaced.
     pub fn repairs(&self, report: &Reported) -> BTreeMap<PartitionId, Result<(), Blocked>> {
-        let repairs = self.rows().filter(|row| row.begun).filter_map(|row| {
+        let repairs = self.rows().filter(|row| row.started).filter_map(|row| {
             let (partition, set) = (PartitionId(row.partition), set_of(row));
             set.iter().find(|node| self.is_dead(**node, report))?;
             Some((partition, self.targets(partition, &set, report).map(drop)))

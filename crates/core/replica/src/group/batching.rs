@@ -225,7 +225,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn proposals_arriving_during_a_write_share_the_next_entry() {
         let mut rig = Rig::new();
-        let begun = Instant::now();
+        let started = Instant::now();
         let first = rig.propose(1);
         assert_eq!(rig.entry().await, [1], "a single proposal does not linger");
         let (second, third) = (rig.propose(11), rig.propose(2));
@@ -235,14 +235,14 @@ mod tests {
             let outcomes = reply.await.unwrap().unwrap();
             assert_eq!(outcomes, [outcome_of(&Bytes::from(vec![name]))]);
         }
-        assert_eq!(begun.elapsed(), Duration::ZERO);
+        assert_eq!(started.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
     async fn entry_lingers_briefly_for_the_previous_batch_size() {
         let mut rig = Rig::new();
         rig.write_permits.add_permits(9);
-        let begun = Instant::now();
+        let started = Instant::now();
         let _first = rig.propose(1);
         let _second = rig.propose(2);
         assert_eq!(rig.entry().await, [1, 2]);
@@ -250,14 +250,14 @@ mod tests {
         tokio::task::yield_now().await;
         let _fourth = rig.propose(4);
         assert_eq!(rig.entry().await, [3, 4]);
-        assert_eq!(begun.elapsed(), Duration::ZERO);
+        assert_eq!(started.elapsed(), Duration::ZERO);
         let _fifth = rig.propose(5);
         assert_eq!(rig.entry().await, [5]);
-        assert_eq!(begun.elapsed(), BATCH_WAIT);
+        assert_eq!(started.elapsed(), BATCH_WAIT);
         let _sixth = rig.propose(6);
         assert_eq!(rig.entry().await, [6]);
         assert_eq!(
-            begun.elapsed(),
+            started.elapsed(),
             BATCH_WAIT,
             "the previous entry also had one proposal"
         );

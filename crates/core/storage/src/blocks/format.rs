@@ -163,8 +163,8 @@ pub(super) fn encode(
     link: Option<Link>,
     cipher: Option<&Cipher>,
 ) -> Header {
-    let begin = out.len();
-    out.resize(begin + HEADER_LEN, 0);
+    let start = out.len();
+    out.resize(start + HEADER_LEN, 0);
     let payload = out.len();
     out.extend(link.into_iter().flat_map(Link::encode));
     let table = out.len();
@@ -190,8 +190,8 @@ pub(super) fn encode(
         payload_len: (out.len() - payload) as u64,
         payload_crc: crc32c::crc32c(&out[payload..]),
     };
-    out[begin..payload].copy_from_slice(&header.encode(salt));
-    out.resize(begin + header.footprint() as usize, 0);
+    out[start..payload].copy_from_slice(&header.encode(salt));
+    out.resize(start + header.footprint() as usize, 0);
     header
 }
 

@@ -249,7 +249,7 @@ impl Writer {
             number,
             file,
             handle,
-            offset: begin,
+            offset: start,
         } = self.segment()?;
         let first_sequence = {
             let mut index = self.shared.index();
@@ -260,7 +260,7 @@ impl Writer {
         self.buffer.clear();
         let mut locations = Vec::with_capacity(blocks.len());
         for ((sequence, block), form) in (first_sequence..).zip(blocks).zip(forms) {
-            let offset = begin + self.buffer.len() as u64;
+            let offset = start + self.buffer.len() as u64;
             let header = encode(
                 &mut self.buffer,
                 file.salt,
@@ -278,13 +278,13 @@ impl Writer {
                 linked: form.linked,
             });
         }
-        handle.write_at(&self.buffer, begin)?;
+        handle.write_at(&self.buffer, start)?;
         let written = self.buffer.len() as u64;
         // An unusually large block must not leave the buffer large permanently.
         self.buffer.shrink_to(2 * WRITE_BYTES);
         self.dirty.insert(number, handle);
         self.unsynced_bytes += written;
-        let end = begin + written;
+        let end = start + written;
         let full = end >= self.shared.options.segment_bytes;
         self.note(blocks, locations, number, end, full);
         match &mut self.current {

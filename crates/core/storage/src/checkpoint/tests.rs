@@ -243,7 +243,7 @@ fn interrupted_multi_batch_save_leaves_other_generation_intact() {
     store.save(P, meta(2), &rows(0..2_500, 2)).unwrap();
     let rows_of_third = rows(1_000..4_000, 3);
     // Writes all batches but the last.
-    let begun = store.guard(|db| {
+    let started = store.guard(|db| {
         let trees = open_trees(db, P)?;
         let difference = Difference::between(&trees[0], &rows_of_third)?;
         difference.write(db, &trees[0], &rows_of_third)?;
@@ -253,7 +253,7 @@ fn interrupted_multi_batch_save_leaves_other_generation_intact() {
         applied_index: 2,
         save: 2,
     };
-    assert_eq!(begun.unwrap(), (None, Some(second)));
+    assert_eq!(started.unwrap(), (None, Some(second)));
     drop(store);
     let store = CheckpointStore::open(dir.path()).unwrap();
     let loaded = store.load(P).unwrap().unwrap();

@@ -173,7 +173,7 @@ fn open_resumes_an_interrupted_set_aside() {
     for moved in 0..=ENTRIES.len() + 1 {
         let dir = tempfile::tempdir().unwrap();
         let was = used(dir.path());
-        aside::begin(dir.path(), NODE_FILE).unwrap();
+        aside::start(dir.path(), NODE_FILE).unwrap();
         for subdir in ENTRIES.iter().take(moved) {
             std::fs::rename(
                 dir.path().join(subdir),

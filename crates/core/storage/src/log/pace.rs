@@ -158,8 +158,8 @@ mod tests {
             queue.sort_by_key(|(_, at)| *at);
             let mut batch = Vec::new();
             for (partition, at) in queue {
-                let begins = now + pace.wait(0, now).unwrap_or_default();
-                if at > begins && !batch.is_empty() {
+                let starts_at = now + pace.wait(0, now).unwrap_or_default();
+                if at > starts_at && !batch.is_empty() {
                     break;
                 }
                 now = now.max(at);

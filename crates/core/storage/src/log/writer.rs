@@ -199,12 +199,12 @@ fn write(
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     });
-    let begun = Instant::now();
+    let started = Instant::now();
     // raft-engine panics when a sync fails.
     let bytes = catch_unwind(AssertUnwindSafe(|| shared.engine.write(batch, SYNC)))
         .map_err(|panic| format!("writing the Raft log failed: {}", panic_text(&*panic)))?
         .map_err(|e| format!("writing the Raft log failed: {e}"))?;
-    let took = begun.elapsed();
+    let took = started.elapsed();
     if let Some((count, number)) = shared.writes.get().zip(number) {
         count.store(number, Release);
     }

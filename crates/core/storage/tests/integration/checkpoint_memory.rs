@@ -49,7 +49,7 @@ fn measure_memory_of_saving_a_million_rows() {
     for save in 1..=4 {
         let rows = rows(save);
         let before = resident_mib();
-        let began = std::time::Instant::now();
+        let started = std::time::Instant::now();
         let meta = CheckpointMeta {
             applied_index: save,
             opaque: Bytes::new(),
@@ -59,7 +59,7 @@ fn measure_memory_of_saving_a_million_rows() {
             "save {save}: {before} MiB with the rows, {} MiB after, at most {} MiB so far; {report:?}, {:?}, {} MiB of files",
             resident_mib(),
             peak_mib(),
-            began.elapsed(),
+            started.elapsed(),
             store.disk_bytes().unwrap_or_default() >> 20
         );
     }

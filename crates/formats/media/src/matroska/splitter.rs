@@ -30,7 +30,7 @@ pub enum Piece {
     /// the body starts a new segment with a different header.
     Header(Bytes),
     /// The first frame of a fragment has arrived.
-    FragmentBegins {
+    FragmentStart {
         /// The cluster's timestamp on the producer's timeline.
         timecode_ms: u64,
     },
@@ -39,7 +39,7 @@ pub enum Piece {
     /// that cannot be in a Cluster, such as Tags or an EBML header.
     Data(Bytes),
     /// The fragment is complete.
-    FragmentEnds {
+    FragmentEnd {
         /// The time from the first frame to the end of the last. The video track is used if there is one.
         duration_ms: u64,
         /// Whether the video starts with a keyframe.
@@ -405,7 +405,7 @@ impl Splitter {
             id::SIMPLE_BLOCK | id::BLOCK => {
                 let (frame, track) = frame(content, head.id == id::SIMPLE_BLOCK, &self.tracks)?;
                 if let Some((timecode_ms, lead)) = fragment.frame(frame, track)? {
-                    self.pieces.push(Piece::FragmentBegins { timecode_ms });
+                    self.pieces.push(Piece::FragmentStart { timecode_ms });
                     self.pieces.push(Piece::Data(lead));
                 }
             }
@@ -439,7 +439,7 @@ impl Splitter {
         if let Some(fragment) = self.fragment.take()
             && let Some((duration_ms, keyframe_first, frames)) = fragment.end(&self.tracks)?
         {
-            self.pieces.push(Piece::FragmentEnds {
+            self.pieces.push(Piece::FragmentEnd {
                 duration_ms,
                 keyframe_first,
                 frames,

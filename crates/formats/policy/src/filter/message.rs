@@ -103,7 +103,7 @@ impl<'a> Message<'a> {
         if reader.next().ok()? != Token::ObjectStart {
             return None;
         }
-        walk.begin_object();
+        walk.start_object();
         while !budget.is_exhausted() {
             match reader.next().ok()? {
                 Token::End => break,
@@ -278,8 +278,8 @@ impl<'w, 'a> Walk<'w, 'a> {
     fn take(&mut self, token: Token<'a>, numbers: Numbers) {
         match token {
             Token::Field(name) => self.enter(&name),
-            Token::ObjectStart => self.begin_object(),
-            Token::ArrayStart => self.begin_array(),
+            Token::ObjectStart => self.start_object(),
+            Token::ArrayStart => self.start_array(),
             Token::ObjectEnd | Token::ArrayEnd => self.end(),
             token => self.put(|| leaf(token, numbers)),
         }
@@ -289,7 +289,7 @@ impl<'w, 'a> Walk<'w, 'a> {
     fn take_event(&mut self, event: &'a Event) {
         match event {
             Event::Object(fields) => {
-                self.begin_object();
+                self.start_object();
                 for (name, value) in fields {
                     self.enter(name);
                     self.take_event(value);
@@ -297,7 +297,7 @@ impl<'w, 'a> Walk<'w, 'a> {
                 self.end();
             }
             Event::Array(elements) => {
-                self.begin_array();
+                self.start_array();
                 for element in elements {
                     self.take_event(element);
                 }
@@ -324,8 +324,8 @@ impl<'w, 'a> Walk<'w, 'a> {
         self.path.push_str(name);
     }
 
-    fn begin_object(&mut self) {
-        let node = self.begin();
+    fn start_object(&mut self) {
+        let node = self.start_container();
         self.frames.push(Frame {
             array: false,
             path_len: self.path.len(),
@@ -334,8 +334,8 @@ impl<'w, 'a> Walk<'w, 'a> {
         });
     }
 
-    fn begin_array(&mut self) {
-        let owner = self.begin();
+    fn start_array(&mut self) {
+        let owner = self.start_container();
         let node = self.tree.push(owner, true);
         self.frames.push(Frame {
             array: true,
@@ -363,7 +363,7 @@ impl<'w, 'a> Walk<'w, 'a> {
     }
 
     /// Returns the node for an object or array that starts here. An array element gets a new node.
-    fn begin(&mut self) -> u32 {
+    fn start_container(&mut self) -> u32 {
         match self.frames.last() {
             Some(frame) if frame.array => {
                 let array = frame.node;

@@ -50,7 +50,7 @@ impl Wildcard {
     }
 
     /// The text before the first wildcard, with which every match begins.
-    pub(super) fn beginning(&self) -> &str {
+    pub(super) fn literal_prefix(&self) -> &str {
         self.pieces.first().map_or("", |piece| piece)
     }
 
@@ -62,7 +62,7 @@ impl Wildcard {
     /// Whether it matches the whole text. It costs about the length of the text for each piece.
     pub(super) fn matches(&self, text: &str) -> bool {
         let [first, middle @ .., last] = &*self.pieces else {
-            return text == self.beginning();
+            return text == self.literal_prefix();
         };
         let Some(mut rest) = text
             .strip_prefix(&**first)

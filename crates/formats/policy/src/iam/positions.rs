@@ -17,7 +17,7 @@ pub fn statement_positions(document: &str) -> Vec<(TextPosition, TextPosition)> 
     let mut opened: Vec<char> = Vec::new();
     let (mut is_text, mut is_escaped) = (false, false);
     let mut behind_last = position;
-    let mut begun = None;
+    let mut current = None;
     for character in document.chars() {
         match character {
             '\n' => (position.line, position.column) = (position.line + 1, 1),
@@ -33,15 +33,15 @@ pub fn statement_positions(document: &str) -> Vec<(TextPosition, TextPosition)> 
             '{' | '[' => {
                 // A statement is an object directly inside the policy object, or inside a list there.
                 if character == '{' && matches!(opened[..], ['{'] | ['{', '[']) {
-                    begun = Some((behind_last, opened.len()));
+                    current = Some((behind_last, opened.len()));
                 }
                 opened.push(character);
                 behind_last = position;
             }
             '}' | ']' => {
                 opened.pop();
-                if let Some((begin, _)) = begun.take_if(|(_, depth)| *depth == opened.len()) {
-                    positions.push((begin, position));
+                if let Some((start, _)) = current.take_if(|(_, depth)| *depth == opened.len()) {
+                    positions.push((start, position));
                 }
             }
             ',' | ':' => behind_last = position,
@@ -56,8 +56,8 @@ mod tests {
     use super::*;
 
     fn of(document: &str) -> Vec<[u32; 4]> {
-        let numbers = |(begin, end): (TextPosition, TextPosition)| {
-            [begin.line, begin.column, end.line, end.column]
+        let numbers = |(start, end): (TextPosition, TextPosition)| {
+            [start.line, start.column, end.line, end.column]
         };
         statement_positions(document)
             .into_iter()

@@ -236,7 +236,7 @@ impl<'a> Reader<'a> {
         let start = self.at;
         let token = match self.peek() {
             None => return Err(self.at_end("No content to map due to end-of-input")),
-            Some(found @ ('{' | '[')) => return self.begin(found == '{'),
+            Some(found @ ('{' | '[')) => return self.start_container(found == '{'),
             Some('"') => {
                 let text = self.string()?;
                 self.location = start + 1;
@@ -254,7 +254,7 @@ impl<'a> Reader<'a> {
         Ok(token)
     }
 
-    fn begin(&mut self, object: bool) -> Result<Token<'a>, JsonError> {
+    fn start_container(&mut self, object: bool) -> Result<Token<'a>, JsonError> {
         let start = self.at;
         self.at += 1;
         self.location = self.at;

@@ -169,7 +169,7 @@ impl Resource<'_> {
             biased;
             _ = timeout.changed() => return Err(self.link.timeout.borrow().clone().unwrap_or_else(stopped)),
             permit = window.permits.acquire(Some(self.account), bytes) => permit,
-            () = self.host.broker().shutdown().begun() => return Err(stopped()),
+            () = self.host.broker().shutdown().started() => return Err(stopped()),
         };
         let start = Instant::now();
         let results = self.request(records).await?;

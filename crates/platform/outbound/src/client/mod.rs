@@ -373,14 +373,14 @@ impl Client {
         if let Some(mut pooled) = self.0.pool.take(&key)
             && pooled.sender.ready().await.is_ok()
         {
-            let begun = Instant::now();
+            let started = Instant::now();
             match sent(pooled.sender.try_send_request(request(call)?)).await {
                 Ok(response) => {
                     return self
                         .read_http1(call, key, pooled, (response, download))
                         .await;
                 }
-                Err(error) if !has_crossed(&error, begun) => {
+                Err(error) if !has_crossed(&error, started) => {
                     return Err(broken(call, error.into_error()));
                 }
                 Err(_) => {}
@@ -418,14 +418,14 @@ impl Client {
             let unproven = self.0.pool.unproven(&key, &shared);
             let mut sender = shared.sender.clone();
             if sender.ready().await.is_ok() {
-                let begun = Instant::now();
+                let started = Instant::now();
                 match sent(sender.try_send_request(request(call)?)).await {
                     Ok(response) => {
                         let (response, _) = read(call, response, download, self.now()).await?;
                         unproven.confirm();
                         return Ok(response);
                     }
-                    Err(error) if !has_crossed(&error, begun) => {
+                    Err(error) if !has_crossed(&error, started) => {
                         return Err(broken(call, error.into_error()));
                     }
                     Err(_) => {}
@@ -473,7 +473,7 @@ type Unsent = TrySendError<Request<Full<Bytes>>>;
 async fn sent(
     sending: impl Future<Output = Result<Response<Incoming>, Unsent>>,
 ) -> Result<Response<Incoming>, Unsent> {
-    handover::begun();
+    handover::mark_sending();
     let response = sending.await;
     if response
         .as_ref()
@@ -486,8 +486,8 @@ async fn sent(
 
 /// Whether the server had closed a pooled connection before the request arrived: the request was never written, or the
 /// connection closed right after it. This is not an endpoint failure, and the request is resent on a new connection.
-fn has_crossed(error: &Unsent, begun: Instant) -> bool {
-    error.message().is_some() || begun.elapsed() < CROSSING_TIME_MAX
+fn has_crossed(error: &Unsent, started: Instant) -> bool {
+    error.message().is_some() || started.elapsed() < CROSSING_TIME_MAX
 }
 
 fn broken(call: &Call<'_>, error: hyper::Error) -> CallError {

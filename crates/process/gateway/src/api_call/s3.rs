@@ -132,7 +132,7 @@ async fn execute(
         caller.account = account;
     }
     call.audit = gateway.audit.as_ref().map(|audit| {
-        Box::new(audit.begin(
+        Box::new(audit.start_record(
             &call.route,
             (head, &[]),
             Some(&caller),

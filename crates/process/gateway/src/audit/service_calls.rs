@@ -22,7 +22,8 @@ impl Auditor for Audit {
             let mut route = Route::of(&apis, &head);
             route.read(&apis, &head, &body)?;
             let id = random::uuid().text();
-            let mut record = self.begin(&route, (&head, &body), Some(caller), None, &id, false);
+            let mut record =
+                self.start_record(&route, (&head, &body), Some(caller), None, &id, false);
             record.admit(Ok(caller.clone())).await?;
             let result = execution.await;
             let error = result

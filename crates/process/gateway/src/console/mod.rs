@@ -359,7 +359,7 @@ async fn sign_in(
         };
         why.to_owned()
     })?;
-    let session = Session::begin(&key, token, &principal, now_ms);
+    let session = Session::create(&key, token, &principal, now_ms);
     let session = session.ok_or_else(|| {
         "The session token is too large for a browser cookie. Use credentials with a shorter session policy.".to_owned()
     })?;

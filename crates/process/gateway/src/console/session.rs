@@ -63,7 +63,7 @@ impl Session {
 
     /// Creates a session for a visitor who has just signed in. Returns `None` if the session token is too long for a
     /// cookie.
-    pub(super) fn begin(
+    pub(super) fn create(
         key: &str,
         token: Option<&str>,
         principal: &Principal,

@@ -30,8 +30,8 @@ fn told(error: &toml::de::Error, text: &str) -> String {
     let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
         return shown;
     };
-    let line_begin = before.rfind('\n').map_or(0, |at| at + 1);
-    let line = text[line_begin..].lines().next().unwrap_or_default();
+    let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+    let line = text[line_start..].lines().next().unwrap_or_default();
     if !is_among_secrets(before, line) {
         // Word processors and web pages replace quotes and spaces with these characters.
         let strange = line.chars().find(|c| "\u{a0}“”„‘’".contains(*c));

@@ -319,7 +319,7 @@ impl<'a> Parser<'a> {
 
     /// Parses a function call or a fill mode.
     fn named(&mut self) -> Parsed {
-        let (name, begin) = (self.word(), self.rest);
+        let (name, start) = (self.word(), self.rest);
         match name {
             "REPEAT" | "LINEAR" => {
                 self.take(name);
@@ -354,7 +354,7 @@ impl<'a> Parser<'a> {
                 format!("{least} or {most}")
             };
             let message = format!("{name} takes {expected} arguments, not {}", arguments.len());
-            Err(parser.error_at(begin, message))
+            Err(parser.error_at(start, message))
         })
     }
 

@@ -42,12 +42,12 @@ pub(super) fn expand(
 ) -> String {
     let mut filled = String::with_capacity(template.len());
     let mut rest = template;
-    while let Some(begin) = rest.find("${") {
-        let Some(length) = rest[begin..].find('}') else {
+    while let Some(start) = rest.find("${") {
+        let Some(length) = rest[start..].find('}') else {
             break;
         };
-        filled.push_str(&rest[..begin]);
-        let placeholder = &rest[begin..=begin + length];
+        filled.push_str(&rest[..start]);
+        let placeholder = &rest[start..=start + length];
         match resolve(
             placeholder[2..placeholder.len() - 1].trim(),
             label,
@@ -57,7 +57,7 @@ pub(super) fn expand(
             Some(text) => filled.push_str(&text),
             None => filled.push_str(placeholder),
         }
-        rest = &rest[begin + length + 1..];
+        rest = &rest[start + length + 1..];
     }
     filled.push_str(rest);
     filled

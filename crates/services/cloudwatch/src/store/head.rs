@@ -28,7 +28,7 @@ pub(crate) struct Run {
     pub(crate) level: Level,
     /// Its first minute.
     #[serde(rename = "begin")]
-    pub(crate) begin: u64,
+    pub(crate) start: u64,
     /// The log position of its directory.
     pub(crate) directory: u64,
 }
@@ -58,7 +58,7 @@ pub(crate) type Put = (Series, u64, Point);
 #[derive(Clone, Debug)]
 pub(crate) struct FrozenHour {
     /// Its first minute.
-    pub(crate) begin: u64,
+    pub(crate) start: u64,
     pub(crate) points: Arc<Points>,
     /// One bit per minute in which built-in metrics were sampled.
     pub(crate) sampled: u64,
@@ -169,15 +169,15 @@ impl Head {
         let minutes = self
             .open
             .hours()
-            .filter(|begin| *begin < end)
+            .filter(|start| *start < end)
             .chain(sampled);
         let hours: BTreeSet<u64> = minutes.map(|minute| minute / HOUR * HOUR).collect();
-        for begin in hours {
-            let sampled = self.sampled.range(begin..begin + HOUR);
+        for start in hours {
+            let sampled = self.sampled.range(start..start + HOUR);
             self.flushing.push(FrozenHour {
-                begin,
-                sampled: sampled.fold(0, |bits, minute| bits | 1 << (minute - begin)),
-                points: Arc::new(self.open.take_hour(begin)),
+                start,
+                sampled: sampled.fold(0, |bits, minute| bits | 1 << (minute - start)),
+                points: Arc::new(self.open.take_hour(start)),
             });
         }
         // From now on, points for these hours are late.
@@ -189,7 +189,7 @@ impl Head {
     pub(crate) fn finish_flush(&mut self, index: Index) {
         let left = std::mem::take(&mut self.flushing);
         self.sampled
-            .retain(|minute| left.iter().all(|hour| hour.begin != minute / HOUR * HOUR));
+            .retain(|minute| left.iter().all(|hour| hour.start != minute / HOUR * HOUR));
         self.index = index;
     }
 }
@@ -228,7 +228,7 @@ mod tests {
         let hours: Vec<u64> = first
             .begin_flush(120)
             .iter()
-            .map(|hour| hour.begin)
+            .map(|hour| hour.start)
             .collect();
         assert_eq!(hours, [0, 60]);
         assert_eq!(minutes(&first), [10, 11, 70, 130], "still found");

@@ -277,10 +277,10 @@ impl Periods {
         if !self.minutes.contains(&minute) {
             return;
         }
-        let begin = (minute - (minute - self.origin) % self.length) * MINUTE_MS;
-        match self.points.get_mut(&begin) {
+        let start = (minute - (minute - self.origin) % self.length) * MINUTE_MS;
+        match self.points.get_mut(&start) {
             Some(existing) => existing.merge(point),
-            None => drop(self.points.insert(begin, point.clone())),
+            None => drop(self.points.insert(start, point.clone())),
         }
     }
 

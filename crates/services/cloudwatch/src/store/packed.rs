@@ -26,7 +26,7 @@ pub(crate) struct PackedSeries(Vec<Segment>);
 #[derive(Clone, Debug)]
 struct Segment {
     /// Its first tick.
-    begin: u64,
+    start: u64,
     packed: Vec<u8>,
 }
 
@@ -39,13 +39,13 @@ struct Slot<'a> {
 impl PackedSeries {
     /// Merges a point into a tick, and returns the growth in bytes.
     pub(crate) fn add(&mut self, tick: u64, point: &Point) -> usize {
-        let begin = tick - tick % SEGMENT_TICKS;
-        let (index, before) = match self.index(begin) {
+        let start = tick - tick % SEGMENT_TICKS;
+        let (index, before) = match self.index(start) {
             Ok(index) => (index, self.0[index].bytes()),
             Err(index) => {
                 let packed = Vec::new();
                 self.0.reserve_exact(1);
-                self.0.insert(index, Segment { begin, packed });
+                self.0.insert(index, Segment { start, packed });
                 (index, 0)
             }
         };
@@ -59,13 +59,13 @@ impl PackedSeries {
     }
 
     /// The first tick of each segment.
-    pub(crate) fn begins(&self) -> impl Iterator<Item = u64> {
-        self.0.iter().map(|segment| segment.begin)
+    pub(crate) fn start_ticks(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().map(|segment| segment.start)
     }
 
     /// Removes the segment whose first tick is `start`.
-    pub(crate) fn take(&mut self, begin: u64) -> Option<Self> {
-        let index = self.index(begin).ok()?;
+    pub(crate) fn take(&mut self, start: u64) -> Option<Self> {
+        let index = self.index(start).ok()?;
         Some(Self(vec![self.0.remove(index)]))
     }
 
@@ -78,8 +78,8 @@ impl PackedSeries {
         self.0.iter().map(Segment::bytes).sum()
     }
 
-    fn index(&self, begin: u64) -> Result<usize, usize> {
-        self.0.binary_search_by_key(&begin, |segment| segment.begin)
+    fn index(&self, start: u64) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&start, |segment| segment.start)
     }
 }
 
@@ -104,7 +104,7 @@ impl Segment {
         let mut rest = &self.packed[..];
         std::iter::from_fn(move || {
             let start = self.packed.len() - rest.len();
-            let tick = self.begin + u64::from(rest.try_get_u8().ok()?);
+            let tick = self.start + u64::from(rest.try_get_u8().ok()?);
             let length = prost::decode_length_delimiter(&mut rest).ok()?;
             let point = rest.split_off(..length)?;
             let extent = start..self.packed.len() - rest.len();

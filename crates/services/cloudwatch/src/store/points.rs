@@ -30,13 +30,13 @@ impl Points {
 
     /// The first minute of each hour that has points, repeated per series.
     pub(crate) fn hours(&self) -> impl Iterator<Item = u64> {
-        self.series.values().flat_map(PackedSeries::begins)
+        self.series.values().flat_map(PackedSeries::start_ticks)
     }
 
-    pub(crate) fn take_hour(&mut self, begin: u64) -> Self {
+    pub(crate) fn take_hour(&mut self, start: u64) -> Self {
         let mut taken = Self::default();
         self.series.retain(|id, packed| {
-            if let Some(hour) = packed.take(begin) {
+            if let Some(hour) = packed.take(start) {
                 taken.bytes += hour.bytes();
                 taken.series.insert(*id, hour);
             }

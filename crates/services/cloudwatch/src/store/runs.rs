@@ -74,13 +74,13 @@ impl Level {
 /// The runs that overlap a range, at the finest resolution available for each day.
 fn finest(runs: &[Run], minutes: &std::ops::Range<u64>) -> Vec<Run> {
     let overlaps =
-        |run: &&Run| run.begin < minutes.end && run.begin + run.level.span() > minutes.start;
+        |run: &&Run| run.start < minutes.end && run.start + run.level.span() > minutes.start;
     let mut by_day: BTreeMap<u64, Level> = BTreeMap::new();
     for run in runs.iter().filter(overlaps) {
-        let level = by_day.entry(run.begin / DAY).or_insert(run.level);
+        let level = by_day.entry(run.start / DAY).or_insert(run.level);
         *level = run.level.min(*level);
     }
-    let is_finest = |run: &&Run| by_day.get(&(run.begin / DAY)) == Some(&run.level);
+    let is_finest = |run: &&Run| by_day.get(&(run.start / DAY)) == Some(&run.level);
     runs.iter()
         .filter(overlaps)
         .filter(is_finest)
@@ -95,7 +95,7 @@ fn sampled(run: Run, directory: &Directory) -> impl Iterator<Item = u64> {
         let bits = *bits;
         (0..HOUR)
             .filter(move |minute| bits >> minute & 1 == 1)
-            .map(move |minute| run.begin + hour * HOUR + minute)
+            .map(move |minute| run.start + hour * HOUR + minute)
     });
     minutes.collect::<Vec<_>>().into_iter()
 }
@@ -231,14 +231,14 @@ impl Owner {
         self.logs.names.put(&self.broker, names).await?;
         for hour in hours {
             index.runs.push(self.flush_hour(&hour).await?);
-            self.merge_hour(&mut index.runs, hour.begin).await?;
+            self.merge_hour(&mut index.runs, hour.start).await?;
         }
         self.commit_index(&state, index.clone()).await?;
         for day in pending_rollups(&index.runs, open_from / DAY * DAY) {
             let rollups = self.roll_up(&state, &index.runs, day).await?;
             index
                 .runs
-                .retain(|run| run.level == Level::Minutes || run.begin != day);
+                .retain(|run| run.level == Level::Minutes || run.start != day);
             index.runs.extend(rollups);
             self.commit_index(&state, index.clone()).await?;
         }
@@ -246,7 +246,7 @@ impl Owner {
         let count = index.runs.len();
         index
             .runs
-            .retain(|run| run.begin / DAY + run.level.retention_days() >= today);
+            .retain(|run| run.start / DAY + run.level.retention_days() >= today);
         if index.runs.len() < count {
             self.commit_index(&state, index).await?;
         }
@@ -262,12 +262,12 @@ impl Owner {
                 std::iter::from_fn(|| series.next_if(|(id, _)| id / SERIES_PER_CHUNK == number));
             writer.put(number, chunk_of(chunk)).await?;
         }
-        writer.end(hour.begin, vec![hour.sampled]).await
+        writer.end(hour.start, vec![hour.sampled]).await
     }
 
     /// Merges the runs of an hour, if there are too many.
-    async fn merge_hour(&self, runs: &mut Vec<Run>, begin: u64) -> Result<(), RouteError> {
-        let is_of_hour = |run: &Run| run.level == Level::Minutes && run.begin == begin;
+    async fn merge_hour(&self, runs: &mut Vec<Run>, start: u64) -> Result<(), RouteError> {
+        let is_of_hour = |run: &Run| run.level == Level::Minutes && run.start == start;
         let parts: Vec<Run> = runs.iter().copied().filter(is_of_hour).collect();
         if parts.len() <= HOUR_RUNS_MAX {
             return Ok(());
@@ -283,7 +283,7 @@ impl Owner {
             let chunk = chunk_of(series.iter().map(|(id, packed)| (*id, packed)));
             writer.put(number, chunk).await?;
         }
-        let merged = writer.end(begin, vec![reader.sampled(begin)]).await?;
+        let merged = writer.end(start, vec![reader.sampled(start)]).await?;
         runs.retain(|run| !is_of_hour(run));
         runs.push(merged);
         Ok(())
@@ -291,7 +291,7 @@ impl Owner {
 
     /// Downsamples the hourly runs of a day.
     async fn roll_up(&self, state: &State, runs: &[Run], day: u64) -> Result<[Run; 2], RouteError> {
-        let is_of_day = |run: &Run| run.level == Level::Minutes && run.begin / DAY * DAY == day;
+        let is_of_day = |run: &Run| run.level == Level::Minutes && run.start / DAY * DAY == day;
         let reader = Reader::open(self, runs.iter().copied().filter(is_of_day).collect()).await?;
         let hours = 0..DAY / HOUR;
         let sampled: Vec<u64> = hours
@@ -355,7 +355,7 @@ impl Owner {
 fn pending_rollups(runs: &[Run], today: u64) -> Vec<u64> {
     let (mut rollups, mut pending_rollups) = (BTreeSet::new(), BTreeSet::new());
     for run in runs {
-        let day = run.begin / DAY * DAY;
+        let day = run.start / DAY * DAY;
         if run.level == Level::Minutes {
             pending_rollups.insert(day);
         } else {
@@ -395,7 +395,7 @@ impl<'a> Reader<'a> {
 
     /// One bit per minute of an hour in which built-in metrics were sampled.
     fn sampled(&self, hour: u64) -> u64 {
-        let of_hour = self.runs.iter().filter(|(run, _)| run.begin == hour);
+        let of_hour = self.runs.iter().filter(|(run, _)| run.start == hour);
         let bits = of_hour.filter_map(|(_, directory)| directory.sampled.first());
         bits.fold(0, |all, bits| all | bits)
     }
@@ -471,7 +471,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    async fn end(mut self, begin: u64, sampled: Vec<u64>) -> Result<Run, RouteError> {
+    async fn end(mut self, start: u64, sampled: Vec<u64>) -> Result<Run, RouteError> {
         self.flush().await?;
         self.directory.sampled = sampled;
         let log = self.owner.log(self.level);
@@ -479,7 +479,7 @@ impl<'a> Writer<'a> {
         let put = log.put(&self.owner.broker, directory).await?;
         Ok(Run {
             level: self.level,
-            begin,
+            start,
             directory: put.first().copied().unwrap_or(0),
         })
     }
@@ -525,11 +525,11 @@ impl DayRollup {
     fn add_zeros(&mut self, day: u64, sampled: &[u64]) {
         let step = Level::Fives.step();
         for ((hour, sampled), seen) in (0..).zip(sampled).zip(self.seen) {
-            for begin in (0..HOUR).step_by(usize::try_from(step).unwrap_or(1)) {
-                let missing = (sampled & !seen) >> begin & ((1 << step) - 1);
+            for start in (0..HOUR).step_by(usize::try_from(step).unwrap_or(1)) {
+                let missing = (sampled & !seen) >> start & ((1 << step) - 1);
                 if missing > 0 {
                     let zeros = Point::of(0.0, f64::from(missing.count_ones()));
-                    self.sum(day + hour * HOUR + begin, &zeros);
+                    self.sum(day + hour * HOUR + start, &zeros);
                 }
             }
         }

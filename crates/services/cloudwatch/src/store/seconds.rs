@@ -32,8 +32,8 @@ impl Seconds {
         }
         let slice = self.0.entry(second / SLICE * SLICE).or_default();
         slice.add(id, second, point);
-        while let Some((begin, _)) = self.0.first_key_value() {
-            if begin + SLICE > oldest && self.bytes() <= SECONDS_BYTES_MAX {
+        while let Some((start, _)) = self.0.first_key_value() {
+            if start + SLICE > oldest && self.bytes() <= SECONDS_BYTES_MAX {
                 break;
             }
             self.0.pop_first();
@@ -73,11 +73,11 @@ impl Seconds {
         for (second, point) in found {
             let at_ms = second * 1_000;
             if (from_ms..query.to_ms).contains(&at_ms) {
-                let begin = at_ms / length_ms * length_ms;
-                periods.entry(begin).or_default().merge(&point);
+                let start = at_ms / length_ms * length_ms;
+                periods.entry(start).or_default().merge(&point);
             }
         }
-        periods.retain(|begin, _| (from_ms..query.to_ms).contains(begin));
+        periods.retain(|start, _| (from_ms..query.to_ms).contains(start));
         periods
     }
 }

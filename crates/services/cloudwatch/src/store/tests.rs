@@ -14,7 +14,7 @@ use crate::store::owner::Owner;
 use crate::store::rpc::{Add, Operation, Query, Read, Request, SeriesPoint};
 
 /// The first minute of an arbitrary day.
-const BEGIN: u64 = 20_000 * DAY;
+const START: u64 = 20_000 * DAY;
 
 pub(crate) fn series(name: &str, unit: &str) -> Series {
     Series {
@@ -51,7 +51,7 @@ impl Fixture {
 async fn put(owner: &Arc<Owner>, name: &str, minute: u64, value: f64) -> bool {
     let points = vec![SeriesPoint {
         series: Some((&series(name, "")).into()),
-        minute: BEGIN + minute,
+        minute: START + minute,
         point: Some(Point::of(value, 1.0)),
         second: None,
     }];
@@ -65,14 +65,14 @@ async fn put(owner: &Arc<Owner>, name: &str, minute: u64, value: f64) -> bool {
 }
 
 async fn compact(owner: &Owner, minute: u64) {
-    owner.compact((BEGIN + minute) * MINUTE_MS).await.unwrap();
+    owner.compact((START + minute) * MINUTE_MS).await.unwrap();
 }
 
 async fn sum(owner: &Arc<Owner>, name: &str) -> f64 {
     let queries = vec![Query {
         series: Some((&series(name, "")).into()),
         from_ms: 0,
-        to_ms: 2 * BEGIN * MINUTE_MS,
+        to_ms: 2 * START * MINUTE_MS,
         period_secs: 3_600,
         aligns_to_start: true,
     }];
@@ -112,8 +112,8 @@ async fn concurrent_owners_never_share_a_series_id() {
             assert_eq!(sum(owner, &b).await, 2.0 * f64::from(stored.1));
         }
     }
-    assert_eq!(item.claim_minute(BEGIN).await, Ok(true));
-    assert_eq!(other.claim_minute(BEGIN).await, Ok(false));
+    assert_eq!(item.claim_minute(START).await, Ok(true));
+    assert_eq!(other.claim_minute(START).await, Ok(false));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -178,7 +178,7 @@ async fn points_are_retained_for_a_year() {
         assert_eq!(sum(&next, "a").await, 7.0, "on day {day}");
         let state = next.lock_journal().await.unwrap().state;
         let head = state.head();
-        let listed = head.names.list("1", "r", BEGIN / DAY + day);
+        let listed = head.names.list("1", "r", START / DAY + day);
         assert_eq!(listed.len(), usize::from(day <= 14), "on day {day}");
         assert!(head.index.names > names_from, "no old record is needed");
         names_from = head.index.names;

@@ -43,7 +43,7 @@ pub(super) async fn sample_minute(
 }
 
 /// Whether a resource without previous totals was created after the previous sampling pass.
-const fn begins_at_zero(previous: &Totals, minute: u64, created: Timestamp) -> bool {
+const fn starts_at_zero(previous: &Totals, minute: u64, created: Timestamp) -> bool {
     previous.has_sampled || created.as_millis() >= minute * MINUTE_MS
 }
 
@@ -83,7 +83,7 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
         now.insert(queue.id, (taken, depth));
         let totals = previous.queues.get(&queue.id).copied();
         let (sent, deleted) =
-            match totals.or(begins_at_zero(previous, minute, queue.created_at).then_some((0, 0))) {
+            match totals.or(starts_at_zero(previous, minute, queue.created_at).then_some((0, 0))) {
                 Some((previous_taken, previous_depth)) => {
                     let sent = taken.saturating_sub(previous_taken);
                     (sent, (previous_depth + sent).saturating_sub(depth))
@@ -130,7 +130,7 @@ async fn sample_streams(metrics: &Metrics, previous: &mut Totals, minute: u64) -
         now.insert(stream.row.stream, (bytes, records));
         let totals = previous.streams.get(&stream.row.stream).copied();
         let Some((bytes_before, records_before)) =
-            totals.or(begins_at_zero(previous, minute, stream.created_at()).then_some((0, 0)))
+            totals.or(starts_at_zero(previous, minute, stream.created_at()).then_some((0, 0)))
         else {
             continue;
         };

@@ -148,7 +148,7 @@ impl Retries {
         let should_wait = |error: &DeliveryError| {
             is_rate_limited(target, error)
                 && permit.contended().now_or_never().is_none()
-                && !self.host.broker().shutdown().has_begun()
+                && !self.host.broker().shutdown().has_started()
                 && self.watch.current().as_ref() == Some(target)
         };
         RATE_LIMIT_WAIT

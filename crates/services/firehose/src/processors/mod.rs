@@ -187,14 +187,14 @@ impl Deaggregation {
             Self::Json => {
                 let mut documents =
                     serde_json::Deserializer::from_slice(data).into_iter::<IgnoredAny>();
-                let mut begin = 0;
+                let mut start = 0;
                 while let Some(document) = documents.next()
                     && pieces.len() <= SUBRECORDS_MAX
                 {
                     document.ok()?;
                     let end = documents.byte_offset();
-                    pieces.push(data.slice_ref(data[begin..end].trim_ascii()));
-                    begin = end;
+                    pieces.push(data.slice_ref(data[start..end].trim_ascii()));
+                    start = end;
                 }
             }
             Self::Delimited(delimiter) => {

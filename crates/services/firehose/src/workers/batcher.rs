@@ -38,7 +38,7 @@ impl Flush {
     }
 
     /// Determines the records that a pending request covers.
-    async fn begin(&mut self, broker: &Broker, source: &Source) -> Result<(), String> {
+    async fn start(&mut self, broker: &Broker, source: &Source) -> Result<(), String> {
         if !self.requests.has_changed().unwrap_or(false) {
             return Ok(());
         }
@@ -93,7 +93,7 @@ pub(super) async fn gather(
     let mut watch = broker.watch_stream(source.stream.row.stream);
     let idle_until = Instant::now() + WAIT_MAX;
     loop {
-        flush.begin(broker, source).await?;
+        flush.start(broker, source).await?;
         // A flush lasts until its records are committed, because an update can discard this batch.
         if flush.is_complete(|shard| source.next(progress, shard)) {
             flush.until = None;

@@ -68,7 +68,7 @@ pub(super) async fn call(
         consumer: consumer.name.clone(),
         shard: shard.number,
     };
-    let ended = cx.broker.begin_subscription(key).await;
+    let ended = cx.broker.start_subscription(key).await;
     let ended = ended.map_err(|error| {
         let (kind, message) = match error {
             SubscribeError::TooSoon => (

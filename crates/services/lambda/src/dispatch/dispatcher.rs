@@ -260,7 +260,7 @@ impl Dispatcher {
         }
         let key = target.key.to_string();
         let _work = self.broker.shutdown().track_long_work();
-        if self.broker.shutdown().has_begun() {
+        if self.broker.shutdown().has_started() {
             return Err(RouteError::Unavailable.into());
         }
         let response = self.start(&key, target.key.account, &job).await?;

@@ -167,7 +167,7 @@ impl WorkerContext {
     pub(crate) async fn ownership_ending(&self) {
         tokio::select! {
             () = self.pool.closed() => {}
-            () = self.broker.shutdown().begun() => {}
+            () = self.broker.shutdown().started() => {}
         }
     }
 

@@ -303,7 +303,7 @@ impl Invoker {
         };
         let result = worker.run(&job).await;
         // A job that is lost while its owner changes or stops proves nothing about its event.
-        let is_suspect = result == Err(Interruption::Lost) && !cx.broker.shutdown().has_begun();
+        let is_suspect = result == Err(Interruption::Lost) && !cx.broker.shutdown().has_started();
         let Ok(outcome) = follow(&cx.broker, key, result).await else {
             trace.fail(&cx.host, WORKER_LOST);
             event.losses += u32::from(is_suspect);

@@ -167,7 +167,7 @@ impl<S: ConfigSource<Config = Config>> ShardHandler<S> for Subscription {
         // A replaced leader must not deliver new events with an old pattern or to an old destination.
         broker.catch_up_catalog().await?;
         let messages = self.encode(config, &batch).await;
-        if broker.shutdown().has_begun() || configs.current().as_ref() != Some(config) {
+        if broker.shutdown().has_started() || configs.current().as_ref() != Some(config) {
             return Err(Stop::Retry(Duration::ZERO));
         }
         let progress = &mut batch.checkpoint.progress;

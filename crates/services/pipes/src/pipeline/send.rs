@@ -83,7 +83,7 @@ impl Sender<'_> {
         let stop = async {
             tokio::select! {
                 () = self.watch.changed(self.pipe) => {}
-                () = self.host.broker().shutdown().begun() => {}
+                () = self.host.broker().shutdown().started() => {}
                 // A remote queue would count the release as a receive.
                 () = self.permit.contended(), if !is_remote(&self.pipe.row.settings.source) => {}
             }

@@ -30,17 +30,17 @@ pub(super) async fn call(
         // The total over the topic's lifetime. AWS stops counting deleted subscriptions after a while.
         deleted: counts.deleted,
     };
-    let begins = match attributes.archive_retention_days {
+    let archive_start = match attributes.archive_retention_days {
         None => None,
-        Some(_) => Some(timestamp(archive_begins(cx, &topic).await?).to_string()),
+        Some(_) => Some(timestamp(archive_start_time(cx, &topic).await?).to_string()),
     };
     Ok(GetTopicAttributesResponse {
-        attributes: attributes.describe(&arn, &counts, begins),
+        attributes: attributes.describe(&arn, &counts, archive_start),
     })
 }
 
 /// Returns the publish time of the oldest archived message, or the current time if the archive is empty.
-async fn archive_begins(cx: &Context<'_>, topic: &Topic) -> Result<Timestamp, RouteError> {
+async fn archive_start_time(cx: &Context<'_>, topic: &Topic) -> Result<Timestamp, RouteError> {
     let ends = cx.broker.archive_ends(topic, None).await?;
     let read = cx.broker.read_archive(topic, ends.horizon, 1, 1).await?;
     let first = read.records.first().map(replays::published_at);

@@ -59,7 +59,7 @@ pub(super) async fn status(
     let progress = progress.await?;
     Ok(Some(match progress.status() {
         ReplayStatus::Done => "Completed",
-        ReplayStatus::NotBegun => "Pending",
+        ReplayStatus::NotStarted => "Pending",
         _ if progress.next == 0 => "Pending",
         ReplayStatus::UnderWay | ReplayStatus::Full => "In progress",
     }))

@@ -227,8 +227,8 @@ impl DecodedMessage<'_> {
         let (topic, attributes) = (&self.message.topic, self.stored.attribute_map());
         let sender = text_sender(broker, topic.account, &topic.region, &attributes);
         let name = self.display_name().map(|name| {
-            let begin: String = name.chars().take(NAME_IN_TEXT_LEN_MAX).collect();
-            begin + "> "
+            let prefix: String = name.chars().take(NAME_IN_TEXT_LEN_MAX).collect();
+            prefix + "> "
         });
         let endpoint = self.endpoint();
         Ok(Outbound::Sms(TextMessage {

@@ -21,7 +21,7 @@ pub(crate) const RETENTION: Duration = Duration::from_secs(86_400);
 /// How often expired entries are removed.
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
 /// Maximum length of the text preview in a listing.
-const BEGINNING_CHARS_MAX: usize = 100;
+const PREVIEW_CHARS_MAX: usize = 100;
 
 /// The metadata of an outbox entry.
 #[derive(Clone, Debug, Default)]
@@ -149,7 +149,7 @@ fn entry(
         to: entry_info.to.clone(),
         from: from.map(str::to_owned),
         subject: subject.map(str::to_owned),
-        preview: beginning(&text),
+        preview: preview(&text),
         topic_arn: entry_info.topic_arn.clone(),
         message_id: entry_info.message_id.clone(),
         confirm_url: entry_info.confirm_url.clone(),
@@ -171,11 +171,11 @@ fn entry(
 }
 
 /// The first characters of a text.
-fn beginning(text: &[u8]) -> String {
-    let most = BEGINNING_CHARS_MAX * char::MAX.len_utf8();
+fn preview(text: &[u8]) -> String {
+    let most = PREVIEW_CHARS_MAX * char::MAX.len_utf8();
     let first = text.get(..most).unwrap_or(text);
     let first = String::from_utf8_lossy(first);
-    first.chars().take(BEGINNING_CHARS_MAX).collect()
+    first.chars().take(PREVIEW_CHARS_MAX).collect()
 }
 
 #[cfg(test)]
@@ -242,7 +242,7 @@ mod tests {
         });
         let made = entry(&entry_info(1), &text, None, Duration::ZERO);
         let about: Value = serde_json::from_slice(&made.about).unwrap();
-        assert_eq!(about["beginning"], "ü€".repeat(BEGINNING_CHARS_MAX / 2));
+        assert_eq!(about["beginning"], "ü€".repeat(PREVIEW_CHARS_MAX / 2));
         assert_eq!(about["not_sent"], Value::Null);
     }
 }

@@ -69,7 +69,7 @@ impl Status {
         }
     }
 
-    pub(crate) fn begin(&self) {
+    pub(crate) fn start_attempt(&self) {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -62,11 +62,11 @@ mod tests {
     use super::*;
 
     fn sent_in(secs: u64, rate: u32, max: usize) -> usize {
-        let begun = Instant::now();
-        let mut throttle = Throttle::new(NonZeroU32::new(rate), begun);
-        let mut now = begun;
+        let started = Instant::now();
+        let mut throttle = Throttle::new(NonZeroU32::new(rate), started);
+        let mut now = started;
         let mut sent = 0;
-        while now - begun < Duration::from_secs(secs) {
+        while now - started < Duration::from_secs(secs) {
             match throttle.take(max, now) {
                 0 => now += throttle.wait(),
                 taken => sent += taken,

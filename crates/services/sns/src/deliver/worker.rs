@@ -218,7 +218,9 @@ impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for
         let count = claimed.as_ref().map_or(0, Vec::len);
         self.throttle.put_back(max.saturating_sub(count));
         // The loop can discard the result of `read`, so the attempts start here.
-        claimed?.into_iter().for_each(|claimed| self.begin(claimed));
+        claimed?
+            .into_iter()
+            .for_each(|claimed| self.start_attempt(claimed));
         Ok(())
     }
 
@@ -254,7 +256,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
         }
     }
 
-    fn begin(&mut self, claimed: Claimed<I::Claim, I::Message>) {
+    fn start_attempt(&mut self, claimed: Claimed<I::Claim, I::Message>) {
         let attempt = Attempt {
             inbox: Arc::clone(&self.inbox),
             transport: Arc::clone(&self.transport),
@@ -403,7 +405,7 @@ struct Counted<'a>(&'a Status);
 
 impl<'a> Counted<'a> {
     fn new(status: &'a Status) -> Self {
-        status.begin();
+        status.start_attempt();
         Self(status)
     }
 }

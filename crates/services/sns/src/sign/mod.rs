@@ -24,7 +24,7 @@ use thiserror::Error;
 
 use self::files::FileError;
 use self::sha1::Sha1Key;
-use crate::limits::{CERTIFICATE_BEGUN_BEFORE, CERTIFICATE_GOOD_FOR, SIGNING_KEY_BITS};
+use crate::limits::{CERTIFICATE_BACKDATE, CERTIFICATE_GOOD_FOR, SIGNING_KEY_BITS};
 
 /// The key's file, readable by its owner alone.
 const KEY_FILE: &str = "sns-signing-key.pem";
@@ -174,7 +174,7 @@ fn new_certificate(key_pem: &str, now: SystemTime) -> Result<String, rcgen::Erro
     // rcgen has its own date types, so the current time is computed from the epoch.
     let since = now.duration_since(SystemTime::UNIX_EPOCH);
     let now = rcgen::date_time_ymd(1970, 1, 1) + since.unwrap_or_default();
-    params.not_before = now - CERTIFICATE_BEGUN_BEFORE;
+    params.not_before = now - CERTIFICATE_BACKDATE;
     params.not_after = now + CERTIFICATE_GOOD_FOR;
     params.distinguished_name = rcgen::DistinguishedName::new();
     params

@@ -221,7 +221,7 @@ impl Producer {
     }
 
     async fn next(&mut self, lease: &mut Lease, body: &mut Incoming) -> Next {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             if self.is_closing && self.open.is_none() {
                 return Next::Disconnected;
@@ -231,7 +231,7 @@ impl Producer {
             } else {
                 IDLE_TIMEOUT
             };
-            let left = idle_timeout.saturating_sub(begun.elapsed());
+            let left = idle_timeout.saturating_sub(started.elapsed());
             if left.is_zero() {
                 return Next::Disconnected;
             }
@@ -252,7 +252,7 @@ impl Producer {
                 () = drained(&mut self.draining), if !self.is_closing => self.is_closing = true,
                 () = self.acks.frames.closed() => return Next::Disconnected,
                 () = tokio::time::sleep(left.min(IDLE_ACK_INTERVAL)) => {
-                    let is_over = begun.elapsed() >= idle_timeout;
+                    let is_over = started.elapsed() >= idle_timeout;
                     if is_over || self.acknowledge("IDLE", None).await.is_break() {
                         return Next::Disconnected;
                     }
@@ -270,7 +270,7 @@ impl Producer {
         let to_ack = |error: RecordError| ack_error(&error);
         match piece {
             Piece::Header(header) => recorder.header(header).await.map_err(to_ack)?,
-            Piece::FragmentBegins { timecode_ms } => {
+            Piece::FragmentStart { timecode_ms } => {
                 let owner = self.recording.key.account;
                 if !self.quotas.try_store(owner, 0).await {
                     self.quotas.reject_write(owner);
@@ -291,14 +291,14 @@ impl Producer {
                     return Err((4007, "INVALID_PRODUCER_TIMESTAMP"));
                 }
                 let number = recorder
-                    .begin(producer_ms, timecode_ms)
+                    .start_fragment(producer_ms, timecode_ms)
                     .await
                     .map_err(to_ack)?;
                 self.open = Some((timecode_ms, number));
                 return Ok(self.acknowledge("BUFFERING", None).await);
             }
             Piece::Data(data) => recorder.write(data).await.map_err(to_ack)?,
-            Piece::FragmentEnds {
+            Piece::FragmentEnd {
                 duration_ms,
                 keyframe_first,
                 frames,

@@ -242,7 +242,7 @@ impl Session {
                 init_uri,
                 duration_ms,
                 is_discontinuous,
-                began_at: self
+                program_date_time: self
                     .has_timestamps
                     .then(|| clock::iso_ms(self.clock.of(fragment))),
             });

@@ -136,10 +136,10 @@ impl Index<'_> {
         let mut end = self.positions.end;
         while end > self.positions.start && runs.len() < RUNS_MAX {
             let last = self.entry(end - 1).await?;
-            let begin = last.map_or(end - 1, |last| last.run);
-            let begin = begin.clamp(self.positions.start, end - 1);
-            runs.push(begin..end);
-            end = begin;
+            let start = last.map_or(end - 1, |last| last.run);
+            let start = start.clamp(self.positions.start, end - 1);
+            runs.push(start..end);
+            end = start;
         }
         runs.reverse();
         Ok(runs)

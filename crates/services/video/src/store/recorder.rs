@@ -127,7 +127,7 @@ impl Recorder {
 
     /// Starts a fragment, abandoning any uncommitted one.
     #[boxed]
-    pub(crate) async fn begin(
+    pub(crate) async fn start_fragment(
         &mut self,
         producer_ms: u64,
         timecode_ms: u64,

@@ -52,7 +52,7 @@ impl Tailer {
     }
 
     /// Begins to follow the files that exist when the flow runs for the first time.
-    pub(super) fn begin(&mut self, now: Instant) {
+    pub(super) fn follow_existing(&mut self, now: Instant) {
         self.scanned = Some(now);
         let mut listing = self.list();
         listing.sort_by_cached_key(by_age);
@@ -290,12 +290,12 @@ impl Tailer {
         let (offset, acked, lost) = (source.offset, source.acked, source.has_unread());
         let (size, modified_ns) = (source.size, source.modified_ns);
         let (id, waits) = (source.id, source.waits);
-        let begun = source
+        let reopened = source
             .file
             .try_clone()
             .and_then(|file| Source::new(own_key, log_path.clone(), file, 0, now));
-        let begun = match begun {
-            Ok(begun) => begun,
+        let reopened = match reopened {
+            Ok(reopened) => reopened,
             Err(e) => return self.log_error(&log_path, "was truncated and cannot be reopened", &e),
         };
         let (generation, is_at_log_path) =
@@ -303,7 +303,7 @@ impl Tailer {
         *source = Source {
             generation,
             is_at_log_path,
-            ..begun
+            ..reopened
         };
         self.is_dirty = true;
         let path = log_path.display();

@@ -100,7 +100,7 @@ impl Tailer {
                 tailer.restore(checkpoint, now);
                 tailer.scan(now);
             }
-            None => tailer.begin(now),
+            None => tailer.follow_existing(now),
         }
         // Save now, so that a restart resumes here and treats later writes as new.
         tailer.save()?;

@@ -230,12 +230,12 @@ impl Exchange {
         loop {
             let opening = timeout(CONNECT_MAX, self.open(nodes.client(at), &call));
             if let Ok(Some((open, responses))) = opening.await {
-                let begun = Instant::now();
-                self.begin();
+                let started = Instant::now();
+                self.mark_open();
                 self.listen(responses).await;
                 self.end();
                 drop(open);
-                if begun.elapsed() > CALL_PAUSE_MAX {
+                if started.elapsed() > CALL_PAUSE_MAX {
                     backoff.reset();
                     continue;
                 }
@@ -266,7 +266,7 @@ impl Exchange {
     }
 
     /// Marks the connection as open. Busy slots are announced, or the node would consider them lost.
-    fn begin(&self) {
+    fn mark_open(&self) {
         let mut state = self.lock();
         state.is_open = true;
         let at_work: Vec<u32> = state.turns.keys().copied().collect();

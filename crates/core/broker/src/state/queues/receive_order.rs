@@ -18,14 +18,14 @@ const ONE_IN: u64 = 4;
 const GOLDEN: u32 = 0x9e37_79b9;
 
 pub(crate) struct Turns {
-    begun: Instant,
+    started_at: Instant,
     receives: AtomicUsize,
 }
 
 impl Default for Turns {
     fn default() -> Self {
         Self {
-            begun: Instant::now(),
+            started_at: Instant::now(),
             receives: AtomicUsize::new(0),
         }
     }
@@ -48,7 +48,7 @@ impl Turns {
 
     /// The index of the partition that has priority in the current time slice, if any.
     fn whose(&self, partition_count: usize) -> Option<usize> {
-        let turn = (self.begun.elapsed().as_millis() / TURN.as_millis()) as u32;
+        let turn = (self.started_at.elapsed().as_millis() / TURN.as_millis()) as u32;
         let lot =
             (u64::from(turn.wrapping_mul(GOLDEN)) * partition_count as u64 * ONE_IN) >> u32::BITS;
         usize::try_from(lot).ok().filter(|at| *at < partition_count)

@@ -20,7 +20,7 @@ struct Spent {
 }
 
 impl Spent {
-    fn begin(&mut self, second: u64) {
+    fn advance_to(&mut self, second: u64) {
         let passed = second.saturating_sub(self.second);
         if passed > 0 {
             let paid = SHARD_READ_BYTES_PER_S.saturating_mul(passed);
@@ -46,7 +46,7 @@ impl ReadBudgets {
         let mut all = self.spent.lock().unwrap_or_else(|e| e.into_inner());
         if all.len() >= SHARDS_MAX && !all.contains_key(&log) {
             all.retain(|_, spent| {
-                spent.begin(second);
+                spent.advance_to(second);
                 spent.calls > 0 || spent.bytes > 0
             });
             if all.len() >= SHARDS_MAX {
@@ -54,7 +54,7 @@ impl ReadBudgets {
             }
         }
         let spent = all.entry(log).or_default();
-        spent.begin(second);
+        spent.advance_to(second);
         let is_allowed = spent.calls < SHARD_READS_PER_S && spent.bytes < SHARD_READ_BYTES_PER_S;
         spent.calls += u32::from(is_allowed);
         is_allowed

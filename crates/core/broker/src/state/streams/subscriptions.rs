@@ -55,7 +55,7 @@ struct Table {
 #[derive(Debug)]
 struct Entry {
     number: u64,
-    begun: Instant,
+    started_at: Instant,
     /// The other members have not all responded yet.
     is_unconfirmed: bool,
     /// Dropping it ends the subscription.
@@ -64,14 +64,14 @@ struct Entry {
 
 /// The handle of a registered subscription.
 #[derive(Debug)]
-pub(crate) struct Begun {
+pub(crate) struct Registration {
     pub(crate) number: u64,
     pub(crate) ended: watch::Receiver<()>,
 }
 
 impl Subscriptions {
     /// Registers a subscription, replacing the previous one.
-    pub(crate) fn begin(&self, key: SubscriptionKey) -> Result<Begun, SubscribeError> {
+    pub(crate) fn register(&self, key: SubscriptionKey) -> Result<Registration, SubscribeError> {
         let mut table = self.lock();
         let now = Instant::now();
         if table.entries.get(&key).is_some_and(|e| e.is_young(now)) {
@@ -87,12 +87,12 @@ impl Subscriptions {
         let (number, (ending, ended)) = (table.next_number, watch::channel(()));
         let entry = Entry {
             number,
-            begun: now,
+            started_at: now,
             is_unconfirmed: true,
             ending,
         };
         table.entries.insert(key, entry);
-        Ok(Begun { number, ended })
+        Ok(Registration { number, ended })
     }
 
     /// Called when all members have responded. Returns false if the entry has since been replaced or has yielded to
@@ -134,7 +134,7 @@ impl Subscriptions {
 
 impl Entry {
     fn is_young(&self, now: Instant) -> bool {
-        now.duration_since(self.begun) < RESUBSCRIBE_INTERVAL_MIN
+        now.duration_since(self.started_at) < RESUBSCRIBE_INTERVAL_MIN
     }
 }
 
@@ -158,12 +158,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn resubscribe_is_rejected_within_interval_and_replaces_after_it() {
         let subscriptions = Subscriptions::default();
-        let mut first = subscriptions.begin(key(0)).unwrap().ended;
-        let error = subscriptions.begin(key(0)).unwrap_err();
+        let mut first = subscriptions.register(key(0)).unwrap().ended;
+        let error = subscriptions.register(key(0)).unwrap_err();
         assert_eq!(error, SubscribeError::TooSoon);
-        subscriptions.begin(key(1)).unwrap();
+        subscriptions.register(key(1)).unwrap();
         tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
-        let second = subscriptions.begin(key(0)).unwrap().ended;
+        let second = subscriptions.register(key(0)).unwrap().ended;
         assert!(first.changed().await.is_err(), "the first one has ended");
         assert!(second.has_changed().is_ok(), "the second one has not");
     }
@@ -171,39 +171,39 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn remote_subscription_replaces_local_one_only_after_interval() {
         let subscriptions = Subscriptions::default();
-        let mut begun = subscriptions.begin(key(0)).unwrap();
-        assert!(subscriptions.stays(&key(0), begun.number));
+        let mut registration = subscriptions.register(key(0)).unwrap();
+        assert!(subscriptions.stays(&key(0), registration.number));
         assert!(subscriptions.rejects(&key(0), OWN, LOWER));
         assert!(!subscriptions.rejects(&key(1), OWN, LOWER));
-        assert!(begun.ended.has_changed().is_ok());
+        assert!(registration.ended.has_changed().is_ok());
         tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
         assert!(!subscriptions.rejects(&key(0), OWN, LOWER));
-        assert!(begun.ended.changed().await.is_err());
+        assert!(registration.ended.changed().await.is_err());
     }
 
     #[tokio::test(start_paused = true)]
     async fn concurrent_subscriptions_are_won_by_lower_node_id() {
         let subscriptions = Subscriptions::default();
-        let begun = subscriptions.begin(key(0)).unwrap();
+        let registration = subscriptions.register(key(0)).unwrap();
         assert!(subscriptions.rejects(&key(0), OWN, HIGHER));
         assert!(!subscriptions.rejects(&key(0), OWN, LOWER), "it yields");
-        assert!(!subscriptions.stays(&key(0), begun.number));
+        assert!(!subscriptions.stays(&key(0), registration.number));
         // A rejected subscription does not block the next one.
-        let begun = subscriptions.begin(key(0)).unwrap();
-        subscriptions.withdraw(&key(0), begun.number);
-        assert!(subscriptions.begin(key(0)).is_ok());
+        let registration = subscriptions.register(key(0)).unwrap();
+        subscriptions.withdraw(&key(0), registration.number);
+        assert!(subscriptions.register(key(0)).is_ok());
     }
 
     #[tokio::test(start_paused = true)]
     async fn ended_subscriptions_free_capacity() {
         let subscriptions = Subscriptions::default();
         let held: Vec<_> = (0..SUBSCRIPTIONS_MAX as u32)
-            .map(|n| subscriptions.begin(key(n)).unwrap())
+            .map(|n| subscriptions.register(key(n)).unwrap())
             .collect();
-        let error = subscriptions.begin(key(u32::MAX)).unwrap_err();
+        let error = subscriptions.register(key(u32::MAX)).unwrap_err();
         assert_eq!(error, SubscribeError::TooMany);
         drop(held);
         tokio::time::advance(RESUBSCRIBE_INTERVAL_MIN).await;
-        assert!(subscriptions.begin(key(u32::MAX)).is_ok());
+        assert!(subscriptions.register(key(u32::MAX)).is_ok());
     }
 }

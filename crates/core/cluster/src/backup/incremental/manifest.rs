@@ -25,7 +25,7 @@ pub(super) struct Manifest {
     #[prost(uint32, tag = "5")]
     pub(super) keep: u32,
     #[prost(uint64, tag = "6")]
-    pub(super) began_ms: u64,
+    pub(super) started_ms: u64,
     /// The master key's name and the wrapped data key; both empty without encryption.
     #[prost(string, tag = "7")]
     pub(super) master_key: String,

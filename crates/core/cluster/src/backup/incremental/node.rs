@@ -129,7 +129,7 @@ impl Operator {
     /// Starts an incremental backup.
     #[boxed]
     pub async fn backup_start(&self) -> Result<Started, OperationError> {
-        let partitions = self.backup_begin().await?;
+        let partitions = self.backup_watermarks().await?;
         let run = rand::random();
         set_run(&self.cluster, run, None);
         Ok(Started {

@@ -25,7 +25,7 @@ pub struct Listed {
     pub id: String,
     /// When it started, in milliseconds since the epoch; absent if its manifest is unreadable.
     #[serde(rename = "began_ms")]
-    pub began_ms: Option<u64>,
+    pub started_ms: Option<u64>,
     /// The size of the objects that it needs.
     pub bytes: Option<u64>,
     /// The number of tiered objects that it lacks.
@@ -65,7 +65,7 @@ pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
         };
         let error = match set.manifest(*id) {
             Ok(manifest) => {
-                listed.began_ms = Some(manifest.began_ms);
+                listed.started_ms = Some(manifest.started_ms);
                 listed.gaps = manifest.gaps();
                 listed.bytes = Some(manifest.stored_bytes());
                 Packs::new(manifest.packs, None)
@@ -144,7 +144,7 @@ fn restore_backup(set: Set<'_>, id: u64, target: &Target<'_>) -> Result<Restored
     }
     target.create(
         manifest.partitions.len(),
-        manifest.began_ms,
+        manifest.started_ms,
         manifest.is_cut,
         |number, new| {
             let stored = &manifest.partitions[number];

@@ -118,13 +118,13 @@ impl Writer {
         }
     }
 
-    /// Adds a backup with everything that was acknowledged before the call, which is at `began_ms`.
-    pub fn back_up(&mut self, cx: &Context<'_>, began_ms: u64) -> Result<Summary, BackupError> {
+    /// Adds a backup with everything that was acknowledged before the call, which is at `started_ms`.
+    pub fn back_up(&mut self, cx: &Context<'_>, started_ms: u64) -> Result<Summary, BackupError> {
         let mut reason = "";
         for _ in 0..ATTEMPTS_MAX {
             reason =
                 "another backup command is writing to the same destination; stop one of the two";
-            match self.attempt(cx, began_ms) {
+            match self.attempt(cx, started_ms) {
                 Ok(Some(summary)) => return Ok(summary),
                 Ok(None) => {}
                 Err(error) if !self.packs.drop_damaged() => return Err(error),
@@ -159,7 +159,11 @@ impl Writer {
     }
 
     /// Returns `None` if the backup must start over.
-    fn attempt(&mut self, cx: &Context<'_>, began_ms: u64) -> Result<Option<Summary>, BackupError> {
+    fn attempt(
+        &mut self,
+        cx: &Context<'_>,
+        started_ms: u64,
+    ) -> Result<Option<Summary>, BackupError> {
         let mut started = client::start(cx.node)?;
         self.read_base(cx, &started)?;
         self.listing = cx.set().packs()?;
@@ -189,7 +193,7 @@ impl Writer {
             client::abort(cx.node, run);
             return captured.map(|_| None);
         };
-        self.commit(cx, began_ms, catalog.has_cut)
+        self.commit(cx, started_ms, catalog.has_cut)
     }
 
     /// Makes the set's newest backup the base.
@@ -475,7 +479,7 @@ impl Writer {
     fn commit(
         &mut self,
         cx: &Context<'_>,
-        began_ms: u64,
+        started_ms: u64,
         is_cut: bool,
     ) -> Result<Option<Summary>, BackupError> {
         self.packs.flush(cx.set())?;
@@ -495,7 +499,7 @@ impl Writer {
             id,
             oldest: self.base.oldest.max((id + 1).saturating_sub(keep.into())),
             keep,
-            began_ms,
+            started_ms,
             master_key: self.base.master_key.clone(),
             wrapped_key: self.base.wrapped_key.clone(),
             partitions: self

@@ -205,7 +205,7 @@ impl Catalog {
     ) -> Result<TopicRow, CommandError> {
         let mut row = command.row.ok_or(CommandError::Unspecified)?;
         if command.if_version == 0 {
-            self.begin_topic(at, &mut row)?;
+            self.init_topic(at, &mut row)?;
         } else {
             let old = self.topic(row.topic).ok_or(CommandError::NoSuchTopic)?;
             if old.version != command.if_version {
@@ -223,7 +223,7 @@ impl Catalog {
         Ok(row)
     }
 
-    fn begin_topic(&mut self, at: Timestamp, row: &mut TopicRow) -> Result<(), CommandError> {
+    fn init_topic(&mut self, at: Timestamp, row: &mut TopicRow) -> Result<(), CommandError> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self
             .topic_by_name(&row.account, &row.region, &row.name)

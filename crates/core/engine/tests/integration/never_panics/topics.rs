@@ -114,12 +114,12 @@ pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
         prop::bool::weighted(0.1),
     )
         .prop_map(
-            |((topic, subscription, replay, after, through), begin_at, messages, forget)| {
+            |((topic, subscription, replay, after, through), start_at, messages, forget)| {
                 command::Kind::Replay(proto::Replay {
                     topic,
                     subscription,
                     replay,
-                    begin_at,
+                    start_at,
                     after,
                     messages,
                     through,

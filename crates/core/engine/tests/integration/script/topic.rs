@@ -68,7 +68,7 @@ pub(super) fn replaying(topic: u64, words: &Words<'_>) -> command::Kind {
         topic,
         subscription: words.plain[3].parse().expect("a subscription"),
         replay: words.number("number").unwrap_or(1),
-        begin_at: words.number("begin"),
+        start_at: words.number("begin"),
         after: words.number("after").unwrap_or(0),
         messages: messages.collect(),
         through: words.number("through").unwrap_or(0),

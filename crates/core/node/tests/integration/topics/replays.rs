@@ -35,7 +35,7 @@ async fn archive_is_read_and_replayed_to_a_subscription() {
     let mut step = Replay {
         subscription: row.subscription,
         replay: 1,
-        begin_at: Some(positions[5]),
+        start_at: Some(positions[5]),
         ..Replay::default()
     };
     let mut done = broker
@@ -88,7 +88,7 @@ async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Qu
             .subscriptions[0]
             .row
             .replay,
-        begin_at: Some(0),
+        start_at: Some(0),
         ..Replay::default()
     };
     if let Some(known) = known {

@@ -129,9 +129,9 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
 /// Receives and deletes `count` messages, and returns their bodies.
 pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usize) -> Vec<Bytes> {
     let mut got = Vec::new();
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     while got.len() < count {
-        assert!(begun.elapsed() < TIMEOUT, "{}: {got:?}", queue.name);
+        assert!(started.elapsed() < TIMEOUT, "{}: {got:?}", queue.name);
         let options = ReceiveOptions {
             messages_max: 10,
             visibility_timeout_ms: Some(600_000),
@@ -146,7 +146,7 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
         let receipts: Vec<_> = received.iter().map(|m| m.receipt).collect();
         got.extend(received.into_iter().map(|m| m.record.payload));
         while broker.delete(queue, &receipts).await.is_err() {
-            assert!(begun.elapsed() < TIMEOUT, "{}: no delete", queue.name);
+            assert!(started.elapsed() < TIMEOUT, "{}: no delete", queue.name);
         }
     }
     got
@@ -161,11 +161,11 @@ fn has_shipped_all(nodes: &[Node], partition: PartitionId) -> bool {
 
 /// Waits until all outboxes are empty, and asserts that the queues are empty.
 pub(crate) async fn assert_at_rest(nodes: &[Node], queues: &[Arc<Queue>]) {
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     // Partition 0 is the catalog.
     for partition in (1..=PARTITIONS).map(PartitionId) {
         while !has_shipped_all(nodes, partition) {
-            assert!(begun.elapsed() < TIMEOUT, "{partition} is still shipping");
+            assert!(started.elapsed() < TIMEOUT, "{partition} is still shipping");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -43,13 +43,13 @@ fn joined(pieces: Vec<Piece>) -> Vec<Piece> {
 }
 
 fn fragment(timecode_ms: u64, data: Vec<u8>) -> [Piece; 3] {
-    let ends = Piece::FragmentEnds {
+    let ends = Piece::FragmentEnd {
         duration_ms: 1000,
         keyframe_first: true,
         frames: 26,
     };
     [
-        Piece::FragmentBegins { timecode_ms },
+        Piece::FragmentStart { timecode_ms },
         Piece::Data(data.into()),
         ends,
     ]
@@ -124,7 +124,7 @@ fn block_groups_determine_duration_and_keyframes() {
     for (first, keyframe_first) in [(group(0, b""), true), (group(0, &referring), false)] {
         let content = [element(id::TIMESTAMP, &[5]), first, group(40, &lasting)].concat();
         let (pieces, _) = split(&[header(), element(id::CLUSTER, &content)].concat(), 50);
-        let ends = Piece::FragmentEnds {
+        let ends = Piece::FragmentEnd {
             duration_ms: 140,
             keyframe_first,
             frames: 2,

@@ -72,7 +72,7 @@ impl Keyed {
                 add_posting!(self.ignoring_case, Arc::clone(text), posting)
             }
             Condition::Wildcard(wildcard) => {
-                let wildcards = self.wildcards.entry(&wildcard.beginning().into());
+                let wildcards = self.wildcards.entry(&wildcard.literal_prefix().into());
                 add_posting!(wildcards, Arc::clone(wildcard), posting);
             }
             Condition::Cidr(range) => {
@@ -112,10 +112,11 @@ impl Keyed {
             }
             Condition::IgnoreCase(text) => remove_posting!(self.ignoring_case, text, posting),
             Condition::Wildcard(wildcard) => {
-                self.wildcards.change(wildcard.beginning(), |wildcards| {
-                    remove_posting!(wildcards, wildcard, posting);
-                    wildcards.is_empty()
-                });
+                self.wildcards
+                    .change(wildcard.literal_prefix(), |wildcards| {
+                        remove_posting!(wildcards, wildcard, posting);
+                        wildcards.is_empty()
+                    });
             }
             Condition::Cidr(range) => self.remove_cidr(range, posting),
             Condition::Range(low, high) => self.ranges.remove(*low, *high, posting),
@@ -154,7 +155,7 @@ impl Keyed {
             Condition::Prefix(prefix) => COST_PARTIAL_MATCH + count(self.prefixes.get(prefix)),
             Condition::Suffix(suffix) => COST_PARTIAL_MATCH + count(self.suffixes.get(suffix)),
             Condition::Wildcard(wildcard) => {
-                let same = self.wildcards.get(wildcard.beginning());
+                let same = self.wildcards.get(wildcard.literal_prefix());
                 COST_PARTIAL_MATCH + same.map_or(0, BTreeMap::len)
             }
             Condition::Cidr(range) => COST_PARTIAL_MATCH + count(self.cidrs.get(range)),
@@ -210,16 +211,16 @@ impl Keyed {
     fn collect_text(&self, text: &str, found: &mut Candidates) {
         let budget = found.budget;
         collect_from(self.texts.get(text), found);
-        for postings in self.prefixes.beginnings(text, budget) {
+        for postings in self.prefixes.matching_prefixes(text, budget) {
             postings.collect(found);
         }
-        for postings in self.suffixes.endings(text, budget) {
+        for postings in self.suffixes.matching_suffixes(text, budget) {
             postings.collect(found);
         }
         if !self.ignoring_case.is_empty() && budget.spend(text.len() * CONVERSION_COST) {
             collect_from(self.ignoring_case.get(&*folded(text)), found);
         }
-        for wildcards in self.wildcards.beginnings(text, budget) {
+        for wildcards in self.wildcards.matching_prefixes(text, budget) {
             for (wildcard, postings) in wildcards {
                 if !budget.spend(wildcard.cost(text)) {
                     return;

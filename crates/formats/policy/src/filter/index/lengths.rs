@@ -53,7 +53,7 @@ impl<T: Default> ByLength<T> {
     }
 
     /// The values of all stored prefixes of the text.
-    pub(super) fn beginnings<'s>(
+    pub(super) fn matching_prefixes<'s>(
         &'s self,
         text: &'s str,
         budget: &'s Budget,
@@ -65,7 +65,7 @@ impl<T: Default> ByLength<T> {
     }
 
     /// The values of all stored suffixes of the text.
-    pub(super) fn endings<'s>(
+    pub(super) fn matching_suffixes<'s>(
         &'s self,
         text: &'s str,
         budget: &'s Budget,
@@ -91,13 +91,13 @@ mod tests {
         }
         let begins = |text| {
             affixes
-                .beginnings(text, &Budget::unlimited())
+                .matching_prefixes(text, &Budget::unlimited())
                 .copied()
                 .collect::<Vec<_>>()
         };
         let ends = |text| {
             affixes
-                .endings(text, &Budget::unlimited())
+                .matching_suffixes(text, &Budget::unlimited())
                 .copied()
                 .collect::<Vec<_>>()
         };
@@ -110,7 +110,7 @@ mod tests {
         affixes.change("a", |_| false);
         assert_eq!(
             affixes
-                .beginnings("abd", &Budget::unlimited())
+                .matching_prefixes("abd", &Budget::unlimited())
                 .copied()
                 .collect::<Vec<_>>(),
             [0, 1]

@@ -183,7 +183,7 @@ impl Lease {
         tokio::select! {
             biased;
             () = self.permit.contended() => {}
-            () = host.broker().shutdown().begun() => {}
+            () = host.broker().shutdown().started() => {}
         }
     }
 }

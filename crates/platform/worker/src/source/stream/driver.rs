@@ -130,7 +130,7 @@ where
         if self.denied_until > Some(now) {
             return Step::Wait(self.denied_until);
         }
-        let Some(stream) = stream.filter(|_| !self.route.host.broker().shutdown().has_begun())
+        let Some(stream) = stream.filter(|_| !self.route.host.broker().shutdown().has_started())
         else {
             return Step::Wait(None);
         };
@@ -159,7 +159,7 @@ where
         let route = Arc::clone(&self.route);
         let mut turn = Turn {
             config: config.clone(),
-            active: self.schedule.begin(due.index),
+            active: self.schedule.start(due.index),
             stream: due.stream,
             index: due.index,
             end: due.end,

@@ -120,7 +120,7 @@ impl<A> Schedule<A> {
     }
 
     /// Marks a shard as running, and returns its retained state.
-    pub(super) fn begin(&mut self, index: usize) -> Option<A> {
+    pub(super) fn start(&mut self, index: usize) -> Option<A> {
         let slot = &mut self.slots[index];
         (self.cursor, slot.wait) = (index + 1, None);
         self.running.insert(slot.number);

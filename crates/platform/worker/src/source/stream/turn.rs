@@ -105,7 +105,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
 
         // The notification of an update can arrive later than a record that was written after it.
         let _delivery = broker.shutdown().track_delivery();
-        if broker.shutdown().has_begun()
+        if broker.shutdown().has_started()
             || self.configs.current().as_ref() != Some(config)
             || !self.handler.may_read(config)
         {

@@ -214,9 +214,9 @@ async fn slow_body_times_out() {
         .send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 50\r\n\r\nAction=")
         .await;
     // No more data is sent, so the paused clock advances to the next timer.
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let response = client.read_response().await.unwrap();
-    assert!(begun.elapsed() >= limits::BODY_READ_MAX);
+    assert!(started.elapsed() >= limits::BODY_READ_MAX);
     assert_eq!(
         (response.status, response.header("connection")),
         (400, Some("close")),

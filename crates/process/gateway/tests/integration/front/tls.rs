@@ -139,8 +139,8 @@ async fn shutdown_does_not_wait_for_a_silent_client() {
     let mut silent = TcpStream::connect(secured.address).await.unwrap();
     // Connections are accepted in order, so the silent one is accepted before this one.
     secured.connect(&[b"h2"]).await.unwrap();
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     secured.front.listening.stop(Duration::from_secs(60)).await;
-    assert!(begun.elapsed() < Duration::from_secs(5));
+    assert!(started.elapsed() < Duration::from_secs(5));
     assert_eq!(silent.read(&mut [0]).await.unwrap_or(0), 0);
 }

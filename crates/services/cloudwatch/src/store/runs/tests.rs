@@ -4,9 +4,9 @@ use super::*;
 
 #[test]
 fn reads_use_the_finest_resolution_of_each_day() {
-    let run = |level, begin| Run {
+    let run = |level, start| Run {
         level,
-        begin,
+        start,
         directory: 0,
     };
     let runs = [
@@ -44,9 +44,9 @@ fn rollups_include_implicit_zeros() {
 
 #[test]
 fn only_finished_days_are_rolled_up() {
-    let run = |level, begin| Run {
+    let run = |level, start| Run {
         level,
-        begin,
+        start,
         directory: 0,
     };
     let runs = [

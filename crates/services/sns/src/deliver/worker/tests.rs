@@ -281,10 +281,10 @@ async fn message_is_retried_by_policy_then_abandoned() {
 #[tokio::test(start_paused = true)]
 async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     let inbox = MemoryInbox::with(1_000_000);
-    let begun = Instant::now();
+    let started = Instant::now();
     let dead_for = Duration::from_secs(600);
     let transport = endpoint(QUICK, move |_, now| {
-        if now - begun < dead_for {
+        if now - started < dead_for {
             Report::retry(None, "cannot connect")
         } else {
             Report::delivered(Some(200), "")
@@ -305,7 +305,7 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     let tries = transport.tried.lock().unwrap().clone();
     let late = tries
         .iter()
-        .filter(|(at, _)| *at - begun > Duration::from_secs(10));
+        .filter(|(at, _)| *at - started > Duration::from_secs(10));
     assert!(late.clone().count() > 0);
     assert!(
         late.clone()
@@ -386,9 +386,9 @@ async fn stop_finishes_attempts_or_releases_their_messages() {
         while transport.tried() < 5 {
             tokio::task::yield_now().await;
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         running.stop().await;
-        assert!(begun.elapsed() <= SHUTDOWN_GRACE);
+        assert!(started.elapsed() <= SHUTDOWN_GRACE);
         let state = inbox.state();
         assert_eq!((state.done.len(), state.put_back.len()), (done, back));
         assert!(state.put_back.iter().all(|(_, delay)| delay.is_zero()));
@@ -415,7 +415,7 @@ async fn claim_is_renewed_while_delivery_is_in_flight() {
     let inbox = MemoryInbox::with(1);
     let ten_minutes = Duration::from_secs(600);
     let transport = endpoint(ten_minutes, |_, _| Report::delivered(Some(250), ""));
-    let begun = Instant::now();
+    let started = Instant::now();
     let running = Running::start(&inbox, &transport, mail());
     while transport.tried() == 0 {
         tokio::task::yield_now().await;
@@ -424,7 +424,7 @@ async fn claim_is_renewed_while_delivery_is_in_flight() {
     inbox.until(|state| state.done.len() == 1).await;
     let ended = Instant::now();
     running.stop().await;
-    let mut claimed_until = begun + CLAIM_TIME_MIN;
+    let mut claimed_until = started + CLAIM_TIME_MIN;
     for (_, at) in &inbox.state().renewed {
         assert!(*at < claimed_until);
         claimed_until = *at + CLAIM_TIME_MIN;
@@ -444,7 +444,7 @@ impl Transport for Silent {
             // This attempt is still connecting, so it is not in doubt.
             return std::future::pending().await;
         }
-        handover::begun();
+        handover::mark_sending();
         std::future::pending().await
     }
 }
@@ -467,9 +467,9 @@ async fn stop_delays_resend_of_in_doubt_messages() {
 async fn retry_after_pauses_all_deliveries() {
     let inbox = MemoryInbox::with(100);
     let minute = Duration::from_secs(60);
-    let begun = Instant::now();
+    let started = Instant::now();
     let transport = endpoint(QUICK, move |_, now| {
-        if now - begun < minute {
+        if now - started < minute {
             Report::retry(Some(429), "too many").with_wait(Some(minute))
         } else {
             Report::delivered(Some(200), "")
@@ -479,7 +479,7 @@ async fn retry_after_pauses_all_deliveries() {
     inbox.until(|state| state.done.len() == 100).await;
     running.stop().await;
     let tried = transport.tried.lock().unwrap().clone();
-    let early = tried.iter().filter(|(at, _)| *at - begun < minute);
+    let early = tried.iter().filter(|(at, _)| *at - started < minute);
     // At most the attempts that were in flight when the endpoint returned `Retry-After`.
     assert!(early.count() <= IN_FLIGHT_MAX);
 }

@@ -170,7 +170,7 @@ impl Server {
         let reply = self.step(Step::Data, connection.command(Data)).await?;
         Step::Data.expect(&reply, Severity::PositiveIntermediate)?;
 
-        handover::begun();
+        handover::mark_sending();
         let sent = self.step(Step::Text, connection.message(text)).await;
         if let Err(rejected) = &sent
             && rejected.status.is_none()

@@ -4,18 +4,18 @@
 use super::PushMessage;
 
 /// The start of a PEM private key, as issued by Apple, and by Google within a service account's JSON.
-const KEY_BEGINS: &str = "-----BEGIN ";
+const PEM_HEADER: &str = "-----BEGIN ";
 /// The prefix of Amazon's client IDs.
-const AMAZONS_BEGIN: &str = "amzn1.";
+const AMAZON_CLIENT_ID_PREFIX: &str = "amzn1.";
 
 impl PushMessage {
     /// Whether the platform may have issued the application's credentials. Only their form is checked.
     pub fn has_issued_credentials(&self) -> bool {
         let of = &self.credentials;
         match self.platform.as_str() {
-            "ADM" => of.principal.starts_with(AMAZONS_BEGIN),
+            "ADM" => of.principal.starts_with(AMAZON_CLIENT_ID_PREFIX),
             "GCM" | "FCM" | "APNS" | "APNS_SANDBOX" | "APNS_VOIP" | "APNS_VOIP_SANDBOX"
-            | "MACOS" | "MACOS_SANDBOX" => of.credential.contains(KEY_BEGINS),
+            | "MACOS" | "MACOS_SANDBOX" => of.credential.contains(PEM_HEADER),
             // Other platforms are not supported.
             _ => false,
         }

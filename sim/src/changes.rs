@@ -209,8 +209,8 @@ impl Changes {
         let first = self.random.index(machines.len());
         world.clients.spawn(async move {
             let mut unsure = 0;
-            for turn in 0..tries_max as usize {
-                let machine = machines[(first + turn) % machines.len()];
+            for attempt in 0..tries_max as usize {
+                let machine = machines[(first + attempt) % machines.len()];
                 let what = what.clone();
                 let tried = unsure;
                 let response = shared

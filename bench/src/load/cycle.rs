@@ -27,13 +27,13 @@ pub(crate) struct CycleReport {
 
 /// Runs the plan's warm-up and duration on one connection. The first error ends it.
 pub(crate) async fn run(plan: &Plan) -> Result<CycleReport, CallError> {
-    let [report] = run_in_turn([plan]).await?;
+    let [report] = run_interleaved([plan]).await?;
     Ok(report)
 }
 
 /// Interleaves the cycles of several plans, so that changes in the machine's speed affect all equally. Uses the first
 /// plan's durations.
-pub(crate) async fn run_in_turn<const N: usize>(
+pub(crate) async fn run_interleaved<const N: usize>(
     plans: [&Plan; N],
 ) -> Result<[CycleReport; N], CallError> {
     let mut connection = Connection::open(&plans[0].endpoints[0]).await?;
@@ -41,7 +41,7 @@ pub(crate) async fn run_in_turn<const N: usize>(
     let from = Instant::now() + plans[0].warmup;
     while Instant::now() < from + plans[0].duration {
         for cycle in &mut cycles {
-            cycle.turn(&mut connection, from).await?;
+            cycle.step(&mut connection, from).await?;
         }
     }
     Ok(cycles.map(|cycle| {
@@ -76,7 +76,7 @@ impl<'a> Cycle<'a> {
     }
 
     /// Runs one cycle. A cycle that starts before `from` is not counted.
-    async fn turn(&mut self, connection: &mut Connection, from: Instant) -> Result<(), CallError> {
+    async fn step(&mut self, connection: &mut Connection, from: Instant) -> Result<(), CallError> {
         send::stamp(&mut self.send, self.plan);
         let started = Instant::now();
         connection.call(self.send.bytes()).await?;

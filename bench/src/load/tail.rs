@@ -43,10 +43,10 @@ pub(super) fn writers(plan: &Plan, recorder: &Arc<Recorder>, every: Duration) ->
             let mut line = Line::to(endpoint);
             let mut template = send::template(&plan, endpoint);
             let share = every.mul_f64(index as f64 / plan.connections as f64);
-            let mut turns = tokio::time::interval_at((Instant::now() + share).into(), every);
-            turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let mut ticks = tokio::time::interval_at((Instant::now() + share).into(), every);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while recorder.take(plan.batch) {
-                turns.tick().await;
+                ticks.tick().await;
                 send::stamp(&mut template, &plan);
                 line.call(template.bytes(), &recorder).await;
             }

@@ -157,7 +157,7 @@ async fn compare(
         duration: bench.seconds(COMPARED_S, 2),
         ..bench.plan(queue, node, queue)
     });
-    let reports = cycle::run_in_turn(plans.each_ref()).await;
+    let reports = cycle::run_interleaved(plans.each_ref()).await;
     Ok(reports
         .map_err(|error| format!("{empty} and {full}: {error}"))?
         .into())

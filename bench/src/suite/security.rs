@@ -56,7 +56,7 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
     let second = Keyed::start(bench, "keys/second").await?;
     let without = first.plan(bench, Mode::Open, "bench").await?;
     let with = second.plan(bench, Mode::Enforce, "bench").await?;
-    in_turn(bench, Mode::Open.words(), [without, with]).await;
+    compare_interleaved(bench, Mode::Open.words(), [without, with]).await;
     for (has_ids, client) in [(false, "boto3"), (true, "the SDK for Go")] {
         let mut more_us = Vec::new();
         for pair in 0..pair_count(bench) {
@@ -193,7 +193,7 @@ async fn on_disks(
         let name = format!("{who}, SendMessage, {what}");
         round(bench, &name, servers, "bench")
     });
-    in_turn(bench, without, plans).await;
+    compare_interleaved(bench, without, plans).await;
     Ok(())
 }
 
@@ -212,7 +212,7 @@ const fn pair_count(bench: &Bench) -> usize {
 
 /// Alternates both loads, so that they see the same machine speed, and reports the median pair. `plain` is the name of
 /// the first.
-async fn in_turn(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
+async fn compare_interleaved(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
     let mut pairs = Vec::new();
     for pair in 0..pair_count(bench) {
         // Alternate which load runs first, because a round also pays for the disk writes left by the previous one.

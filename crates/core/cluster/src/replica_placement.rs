@@ -24,7 +24,7 @@ pub(crate) fn plan_of(cluster: &Cluster) -> Option<Plan> {
         .catalog()
         .read(|catalog| Plan::of(catalog, &partitions))?
         .with_unhealthy(cluster.state.health.unhealthy());
-    Some(plan.with_leaders(|partition| router.leader_in_turn(partition)))
+    Some(plan.with_leaders(|partition| router.default_leader(partition)))
 }
 
 /// The updated rows of two partitions that should swap leaders because one node is overloaded; `None` if no swap is
@@ -88,7 +88,7 @@ pub(crate) fn place_new_partitions(router: &Router, count: u32) -> change_member
         now.insert(partition, router.set_of(partition).into_iter().collect());
         leaders.extend(
             router
-                .leader_in_turn(partition)
+                .default_leader(partition)
                 .map(|leader| (partition, leader)),
         );
     }

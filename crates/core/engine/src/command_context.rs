@@ -30,7 +30,7 @@ impl CommandContext<'_> {
     /// That applies in format 1, and to a message at its receive limit, so that the next receive dead-letters it
     /// regardless of the backlog.
     pub(crate) fn requeue_behind(&self, receive_count: u32) -> u64 {
-        if self.format.has_turns() && !self.is_used_up(receive_count) {
+        if self.format.requeues_at_back() && !self.is_used_up(receive_count) {
             self.log.next_position() - 1
         } else {
             0

@@ -52,7 +52,7 @@ impl Format {
 
     /// Whether a message whose claim ended without a delete is redelivered after the waiting messages, and a dead
     /// letter carries the time of its first receive.
-    pub(crate) fn has_turns(self) -> bool {
+    pub(crate) fn requeues_at_back(self) -> bool {
         self.0 >= 2
     }
 

@@ -11,7 +11,7 @@ pub(crate) struct DeliveryRank {
     pub(crate) behind: u64,
     /// Breaks ties between equal values of `after`, and increases with each returned message. 0 if the message was
     /// never received, or was returned in format 1.
-    pub(crate) turn: u64,
+    pub(crate) sequence: u64,
 }
 
 impl DeliveryRank {
@@ -19,7 +19,7 @@ impl DeliveryRank {
     pub(crate) fn at(position: u64) -> Self {
         Self {
             behind: position,
-            turn: 0,
+            sequence: 0,
         }
     }
 
@@ -35,12 +35,12 @@ impl DeliveryRank {
 
 /// Assigns ranks to messages whose claims have ended.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Turns {
+pub(crate) struct RankAllocator {
     /// The last assigned sequence number.
     pub(crate) last: u64,
 }
 
-impl Turns {
+impl RankAllocator {
     /// A rank that follows position `after` and all previously assigned ranks. Returns the default if `after` is 0.
     pub(crate) fn next(&mut self, behind: u64) -> DeliveryRank {
         if behind == 0 {
@@ -49,7 +49,7 @@ impl Turns {
         self.last = self.last.saturating_add(1);
         DeliveryRank {
             behind,
-            turn: self.last,
+            sequence: self.last,
         }
     }
 }

@@ -176,7 +176,7 @@ fn partition_status(router: &Router, route: &Route) -> PartitionStatus {
         leader: route.leader(),
         is_available: route.is_healthy(),
         preferred: router.preferred_leader(partition),
-        spread: router.leader_in_turn(partition),
+        spread: router.default_leader(partition),
         set: router.set_of(partition),
         placed: router
             .catalog()

@@ -20,12 +20,12 @@ pub fn preferred_leader(
     if let Some(wish) = wish.filter(|node| active.contains(node)) {
         return Some(wish);
     }
-    let turn = partition.0 as usize;
-    let first = *members.get(turn.checked_rem(members.len())?)?;
+    let index = partition.0 as usize;
+    let first = *members.get(index.checked_rem(members.len())?)?;
     if active.is_empty() || active.contains(&first) {
         return Some(first);
     }
-    active.get(turn / members.len() % active.len()).copied()
+    active.get(index / members.len() % active.len()).copied()
 }
 
 /// Like [`preferred_leader`], for a partition whose catalog row lists its replica set and its default leader (`first`).
@@ -41,8 +41,9 @@ pub fn leader_of_set(
         return Some(chosen);
     }
     let active: Vec<NodeId> = nodes.iter().copied().filter(is_active).collect();
-    let turn = (partition.0 as usize).checked_rem(active.len());
-    turn.map(|turn| active[turn])
+    let index = (partition.0 as usize).checked_rem(active.len());
+    index
+        .map(|index| active[index])
         .or_else(|| nodes.first().copied())
 }
 

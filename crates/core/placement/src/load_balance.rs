@@ -186,8 +186,8 @@ mod tests {
             "moving a single hot partition does not help"
         );
         let mut watch = Watch::default();
-        for turn in 0..50 {
-            let loads = if turn % 5 == 4 {
+        for index in 0..50 {
+            let loads = if index % 5 == 4 {
                 [0; 6]
             } else {
                 [9, 0, 0, 9, 0, 0]

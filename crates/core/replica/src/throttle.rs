@@ -44,12 +44,12 @@ mod tests {
     async fn concurrent_callers_share_the_rate() {
         let throttle = Throttle::new(100_000);
         let started = Instant::now();
-        let turns = (0..20).map(|_| async {
+        let callers = (0..20).map(|_| async {
             for _ in 0..10 {
                 throttle.acquire(1_000).await;
             }
         });
-        futures::future::join_all(turns).await;
+        futures::future::join_all(callers).await;
         let took = started.elapsed();
         let paid = Duration::from_secs(2);
         assert!(

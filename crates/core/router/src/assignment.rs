@@ -87,7 +87,7 @@ impl Router {
     }
 
     /// Like [`Self::preferred_leader`], but ignores a leader that an operator has chosen.
-    pub fn leader_in_turn(&self, partition: PartitionId) -> Option<NodeId> {
+    pub fn default_leader(&self, partition: PartitionId) -> Option<NodeId> {
         self.leader_by(None, partition)
     }
 
@@ -171,7 +171,7 @@ impl Router {
     pub fn partitions_to_add(&self, partitions: &[u32]) -> Vec<u32> {
         let mut leaders: BTreeSet<_> = partitions
             .iter()
-            .filter_map(|partition| self.leader_in_turn(PartitionId(*partition)))
+            .filter_map(|partition| self.default_leader(PartitionId(*partition)))
             .collect();
         let mut open = self.open_partitions();
         open.sort_by_cached_key(|partition| {
@@ -181,7 +181,7 @@ impl Router {
             )
         });
         open.retain(|partition| {
-            self.leader_in_turn(*partition)
+            self.default_leader(*partition)
                 .is_some_and(|leader| leaders.insert(leader))
         });
         open.into_iter().map(|partition| partition.0).collect()

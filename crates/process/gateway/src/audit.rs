@@ -57,7 +57,7 @@ pub(crate) struct Audit {
     events: Option<mpsc::Sender<Bytes>>,
     waiting: Mutex<Waiting>,
     /// Held while writing, so that a slow disk blocks only one thread.
-    turn: tokio::sync::Mutex<()>,
+    write_lock: tokio::sync::Mutex<()>,
 }
 
 impl std::fmt::Debug for Audit {
@@ -159,7 +159,7 @@ impl Audit {
                 denials: 0,
                 omitted: 0,
             }),
-            turn: tokio::sync::Mutex::new(()),
+            write_lock: tokio::sync::Mutex::new(()),
         });
         (audit, receiver)
     }
@@ -340,7 +340,7 @@ impl Audit {
         let Some(file) = self.file.clone() else {
             return true;
         };
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let lines = std::mem::take(&mut self.lock().lines);
         if lines.is_empty() {
             // The previous holder of the lock has written them.

@@ -25,7 +25,7 @@ type Made = Arc<OnceCell<String>>;
 #[derive(Debug)]
 pub(crate) struct DocumentSigner {
     signer: Arc<dyn MessageSigner>,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     recent: Mutex<Recent>,
     threads: usize,
     load: Mutex<SigningLoad>,
@@ -64,12 +64,12 @@ impl DocumentSigner {
         Self::new(signer, (cores() / SIGNING_CORES_DIVISOR).max(1))
     }
 
-    fn new(signer: Arc<dyn MessageSigner>, turns: usize) -> Self {
+    fn new(signer: Arc<dyn MessageSigner>, thread_count: usize) -> Self {
         Self {
             signer,
-            turns: Arc::new(Semaphore::new(turns)),
+            permits: Arc::new(Semaphore::new(thread_count)),
             recent: Mutex::default(),
-            threads: turns,
+            threads: thread_count,
             load: Mutex::default(),
         }
     }
@@ -120,13 +120,13 @@ impl DocumentSigner {
             .get(key);
         let make = || async {
             // Can't fail: the semaphore is never closed.
-            let turn = Arc::clone(&self.turns).acquire_owned().await;
+            let permit = Arc::clone(&self.permits).acquire_owned().await;
             let signer = Arc::clone(&self.signer);
             let signed = levada_worker::compute(move || {
                 let started = Instant::now();
                 let signature = signer.sign(&text, version);
                 let elapsed = started.elapsed();
-                drop(turn);
+                drop(permit);
                 (signature, elapsed)
             });
             let (signature, elapsed) = signed.await.map_err(drop)?;

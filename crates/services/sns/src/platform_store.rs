@@ -140,9 +140,13 @@ pub(crate) async fn change(
     Err(RouteError::Overloaded)
 }
 
-/// The id of an application's endpoint for a token. `turn` distinguishes endpoints that had the same token at different
+/// The id of an application's endpoint for a token. `generation` distinguishes endpoints that had the same token at different
 /// times.
-pub(crate) fn endpoint_id(application: &PlatformApplicationArn, token: &str, turn: u32) -> String {
+pub(crate) fn endpoint_id(
+    application: &PlatformApplicationArn,
+    token: &str,
+    generation: u32,
+) -> String {
     let (region, account, name) = (
         &application.region,
         application.account,
@@ -151,7 +155,7 @@ pub(crate) fn endpoint_id(application: &PlatformApplicationArn, token: &str, tur
     let mut hash = Sha256::new();
     // Always uses `aws`, regardless of the region's AWS partition, so that existing IDs remain stable.
     hash.update(format!("arn:aws:sns:{region}:{account}:app/{name}").as_bytes());
-    hash.update(turn.to_be_bytes());
+    hash.update(generation.to_be_bytes());
     hash.update(token.as_bytes());
     let hash: [u8; 32] = hash.finalize().into();
     let mut bytes = [0; 16];

@@ -22,7 +22,7 @@ const PAGES_MAX: usize = 4;
 /// Concurrent form submissions. They have their own limit, so that a slow invocation does not block pages.
 const SUBMISSIONS_MAX: usize = 16;
 /// How long a page waits for a permit.
-const TURN_MAX: Duration = Duration::from_secs(3);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long cached finding counts are shown, in milliseconds.
 const BAR_MS_MAX: u64 = 60_000;
 
@@ -30,7 +30,7 @@ const BAR_MS_MAX: u64 = 60_000;
 #[derive(Debug)]
 pub struct Console {
     may_change: bool,
-    turns: Semaphore,
+    page_permits: Semaphore,
     submissions: Semaphore,
     cache: DocumentCache,
     /// The overview's last finding counts, and the viewer for whom they were computed.
@@ -42,7 +42,7 @@ impl Console {
     pub fn new(may_change: bool) -> Self {
         Self {
             may_change,
-            turns: Semaphore::new(PAGES_MAX),
+            page_permits: Semaphore::new(PAGES_MAX),
             submissions: Semaphore::new(SUBMISSIONS_MAX),
             cache: DocumentCache::default(),
             bar: Mutex::default(),
@@ -70,12 +70,13 @@ impl Console {
             };
             return self.error_page(&view, &error);
         }
-        let turns = if request.form.is_some() {
+        let page_permits = if request.form.is_some() {
             &self.submissions
         } else {
-            &self.turns
+            &self.page_permits
         };
-        let Ok(Ok(_turn)) = tokio::time::timeout(TURN_MAX, turns.acquire()).await else {
+        let Ok(Ok(_permit)) = tokio::time::timeout(PERMIT_TIMEOUT, page_permits.acquire()).await
+        else {
             let error = PageError {
                 status: 503,
                 why: "This node is serving too many console requests. Try again, or use the console of another node".to_owned(),

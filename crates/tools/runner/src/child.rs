@@ -82,7 +82,7 @@ impl Ending {
 }
 
 /// The next event in a child's life.
-enum Turn {
+enum ChildEvent {
     RuntimeRequest(RuntimeRequest),
     Ended(Ending),
 }
@@ -160,7 +160,7 @@ impl Child {
         let mut is_told = false;
         let mut init_error = None;
         while self.waiting.is_empty() {
-            let turn = match timeout(START_QUIET_MAX, self.turn()).await {
+            let turn = match timeout(START_QUIET_MAX, self.next_child_event()).await {
                 Ok(turn) => turn,
                 Err(_) => {
                     if !is_told {
@@ -174,9 +174,11 @@ impl Child {
                 }
             };
             match turn {
-                Turn::RuntimeRequest(RuntimeRequest::InitError(body)) => init_error = Some(body),
-                Turn::RuntimeRequest(request) => self.idle(request),
-                Turn::Ended(ending) => {
+                ChildEvent::RuntimeRequest(RuntimeRequest::InitError(body)) => {
+                    init_error = Some(body)
+                }
+                ChildEvent::RuntimeRequest(request) => self.idle(request),
+                ChildEvent::Ended(ending) => {
                     while let Some(request) = self.api.rest().await {
                         if let RuntimeRequest::InitError(body) = request {
                             init_error = Some(body);
@@ -199,9 +201,9 @@ impl Child {
     /// Waits until an idle child ends.
     pub(crate) async fn ended(&mut self) -> Ending {
         loop {
-            match self.turn().await {
-                Turn::RuntimeRequest(request) => self.idle(request),
-                Turn::Ended(ending) => return ending,
+            match self.next_child_event().await {
+                ChildEvent::RuntimeRequest(request) => self.idle(request),
+                ChildEvent::Ended(ending) => return ending,
             }
         }
     }
@@ -224,8 +226,8 @@ impl Child {
         let mut event = Some(event);
         let (result, ending) = loop {
             self.hand_over(&mut event);
-            match timeout_at(deadline, self.turn()).await {
-                Ok(Turn::RuntimeRequest(RuntimeRequest::Done {
+            match timeout_at(deadline, self.next_child_event()).await {
+                Ok(ChildEvent::RuntimeRequest(RuntimeRequest::Done {
                     id: of,
                     result,
                     reply,
@@ -236,8 +238,8 @@ impl Child {
                     // An error means that the client has disconnected.
                     let _ = reply.send(api::invalid_id());
                 }
-                Ok(Turn::RuntimeRequest(request)) => self.idle(request),
-                Ok(Turn::Ended(ending)) => {
+                Ok(ChildEvent::RuntimeRequest(request)) => self.idle(request),
+                Ok(ChildEvent::Ended(ending)) => {
                     // The child ended after its last result, without receiving this event.
                     if let Some(event) = event {
                         return Invoked::Unseen(event, ending);
@@ -283,20 +285,20 @@ impl Child {
         self.log.catch_up();
     }
 
-    async fn turn(&mut self) -> Turn {
+    async fn next_child_event(&mut self) -> ChildEvent {
         tokio::select! {
             biased;
-            request = self.api.next_request() => Turn::RuntimeRequest(request),
+            request = self.api.next_request() => ChildEvent::RuntimeRequest(request),
             status = self.process.ended() => {
                 // The child's descendants would hold its connections open.
                 self.process.kill();
                 self.log.catch_up();
                 let status = if self.function.sandbox.is_some() { status.map(Sandbox::function_status) } else { status };
-                Turn::Ended(status.map_or_else(Ending::Start, Ending::Exit))
+                ChildEvent::Ended(status.map_or_else(Ending::Start, Ending::Exit))
             }
             () = self.memory.over() => {
                 self.process.kill();
-                Turn::Ended(Ending::Memory {
+                ChildEvent::Ended(Ending::Memory {
                     peak_mb: self.memory.peak_mb(),
                     memory_mb: self.function.memory_mb,
                 })

@@ -33,7 +33,7 @@ pub(super) async fn run(shared: Arc<Shared>, random: Random) {
     while !worker.shared.drains() {
         let pause = worker.random.within(1..=PAUSE_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        worker.turn().await;
+        worker.step().await;
     }
     worker.shared.leases.worker_ends();
 }
@@ -48,7 +48,7 @@ struct Worker {
 }
 
 impl Worker {
-    async fn turn(&mut self) {
+    async fn step(&mut self) {
         let machine = self.random.index(self.shared.access.machines());
         let number = self.random.within(0..=LEASES - 1);
         let draw = self.random.within(0..=999);
@@ -73,11 +73,11 @@ impl Worker {
             TAKE_PER_MILLE,
         ];
         let mut end = 0;
-        let turn = below.iter().position(|per_mille| {
+        let choice = below.iter().position(|per_mille| {
             end += per_mille;
             draw < end
         });
-        match (turn, seen) {
+        match (choice, seen) {
             (Some(1), _) => Call::Scan,
             (Some(2), Some(Some(lease))) => Call::OfOwner(lease.owner),
             (Some(3), Some(lease)) => Call::Write(number, self.take(lease)),

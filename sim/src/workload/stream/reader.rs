@@ -47,7 +47,7 @@ pub(super) async fn run(shared: Arc<Shared>, random: Random, me: u64) {
     while !follower.shared.drains() {
         let pause = follower.random.within(1..=PAUSE_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        stream = follower.turn(stream).await;
+        stream = follower.step(stream).await;
     }
 }
 
@@ -64,7 +64,7 @@ struct Follower {
 
 impl Follower {
     /// Executes one call, and returns the latest known description of the stream.
-    async fn turn(&mut self, stream: Option<Arc<Stream>>) -> Option<Arc<Stream>> {
+    async fn step(&mut self, stream: Option<Arc<Stream>>) -> Option<Arc<Stream>> {
         let machine = self.random.index(self.shared.access.machines());
         let Some(stream) = stream.filter(|_| !self.random.per_mille(DESCRIBE_PER_MILLE)) else {
             return self.describe(machine).await;

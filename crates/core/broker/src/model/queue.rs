@@ -120,13 +120,13 @@ impl Queue {
 
     /// Chooses the partition for a message: by message group for a FIFO queue, and round-robin by `rotation` for a
     /// standard queue.
-    pub fn partition_for(&self, group: &str, turn: u64) -> Option<PartitionId> {
+    pub fn partition_for(&self, group: &str, rotation: u64) -> Option<PartitionId> {
         if self.settings.fifo {
             let partitions: Vec<u32> = self.partitions.iter().map(|p| p.0).collect();
             return partition_of_group(group, &partitions);
         }
-        let turn = usize::try_from(turn % self.partitions.len().max(1) as u64).ok()?;
-        self.partitions.get(turn).copied()
+        let rotation = usize::try_from(rotation % self.partitions.len().max(1) as u64).ok()?;
+        self.partitions.get(rotation).copied()
     }
 }
 

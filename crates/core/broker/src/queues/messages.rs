@@ -282,7 +282,10 @@ impl Broker {
             Some(route) => u8::from(!self.leads(&route)),
             None => 2,
         };
-        self.state.queues.turns.order(&mut partitions, distance);
+        self.state
+            .queues
+            .receive_order
+            .sort(&mut partitions, distance);
         partitions
     }
 

@@ -40,7 +40,7 @@ pub struct Captures {
     before: BTreeMap<u32, Seen>,
     /// For each partition, the sequence number and the watermarks of its latest capture.
     taken: BTreeMap<u32, (u64, Seen)>,
-    turn: u64,
+    sequence: u64,
     pass: usize,
     /// Partitions whose capture may lack data that the catalog refers to.
     outdated: BTreeSet<u32>,
@@ -84,9 +84,9 @@ impl Captures {
 
     /// Records a capture of a partition, replacing any earlier one.
     pub fn take(&mut self, partition: u32, seen: Seen) {
-        self.turn += 1;
+        self.sequence += 1;
         self.outdated.remove(&partition);
-        self.taken.insert(partition, (self.turn, seen));
+        self.taken.insert(partition, (self.sequence, seen));
     }
 
     /// Records a capture of the catalog. Returns whether the backup is complete; otherwise, continue with
@@ -116,9 +116,9 @@ impl Captures {
     /// has.
     pub fn to_take_again(&self) -> BTreeSet<u32> {
         let mut again = BTreeSet::new();
-        for (source, (source_turn, seen)) in &self.taken {
+        for (source, (source_sequence, seen)) in &self.taken {
             for (destination, acknowledged) in &seen.acknowledged {
-                let Some((turn, there)) = self.taken.get(destination) else {
+                let Some((sequence, there)) = self.taken.get(destination) else {
                     continue;
                 };
                 let before = self
@@ -130,7 +130,7 @@ impl Captures {
                     .applied
                     .get(source)
                     .is_some_and(|at| at >= acknowledged);
-                if *acknowledged > 0 && is_new && !is_there && turn < source_turn {
+                if *acknowledged > 0 && is_new && !is_there && sequence < source_sequence {
                     again.insert(*destination);
                 }
             }

@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::rank::{DeliveryRank, Turns};
+use crate::rank::{DeliveryRank, RankAllocator};
 
 /// A group's index in the slab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub(super) struct Groups {
     blocked: BTreeMap<u64, GroupNumber>,
     /// The delivery order of the groups.
     order: BTreeMap<DeliveryRank, GroupNumber>,
-    turns: Turns,
+    rank_allocator: RankAllocator,
     /// Messages from this position on are delayed.
     visible_below: u64,
     waiting: u64,
@@ -76,7 +76,7 @@ impl Default for Groups {
             free: BTreeMap::new(),
             blocked: BTreeMap::new(),
             order: BTreeMap::new(),
-            turns: Turns::default(),
+            rank_allocator: RankAllocator::default(),
             visible_below: u64::MAX,
             waiting: 0,
         }
@@ -295,7 +295,7 @@ impl Groups {
     /// Assigns a rank to a group that has just become free.
     fn update_rank(&mut self, number: GroupNumber, was_free: bool, behind: u64) {
         if !was_free && self.get(number).is_free() {
-            self.get_mut(number).rank = self.turns.next(behind);
+            self.get_mut(number).rank = self.rank_allocator.next(behind);
         }
     }
 
@@ -357,13 +357,13 @@ impl Groups {
     }
 
     /// The last assigned rank sequence number.
-    pub(super) fn last_turn(&self) -> u64 {
-        self.turns.last
+    pub(super) fn last_sequence(&self) -> u64 {
+        self.rank_allocator.last
     }
 
     /// Restores the last assigned rank sequence number from a snapshot.
-    pub(super) fn restore_last_turn(&mut self, last: u64) {
-        self.turns.last = last;
+    pub(super) fn restore_last_sequence(&mut self, last: u64) {
+        self.rank_allocator.last = last;
     }
 
     /// Restores an in-flight message of this group from a snapshot.

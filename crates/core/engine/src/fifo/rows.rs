@@ -83,11 +83,11 @@ impl FifoQueue {
         rows.put_all(SECTION_RANKS, self.groups.ranks(), |w, (name, rank)| {
             w.bytes(name.as_bytes());
             w.u64(rank.behind);
-            w.u64(rank.turn);
+            w.u64(rank.sequence);
         });
-        if self.groups.last_turn() > 0 {
+        if self.groups.last_sequence() > 0 {
             let mut w = Writer::default();
-            w.u64(self.groups.last_turn());
+            w.u64(self.groups.last_sequence());
             rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
         }
         if ids.has_tags() {
@@ -158,7 +158,7 @@ impl FifoQueue {
                     (repeats.generation, repeats.count) = (r.u32()?, r.u32()?);
                 }
                 SECTION_RANKS => self.load_rank(&mut r)?,
-                SECTION_LAST_SEQUENCE => self.groups.restore_last_turn(r.u64()?),
+                SECTION_LAST_SEQUENCE => self.groups.restore_last_sequence(r.u64()?),
                 SECTION_TAGGED_DEDUPLICATION => {
                     self.deduplication.restore_tagged(r.u64()?, &mut r)?
                 }
@@ -191,7 +191,7 @@ impl FifoQueue {
         let name = r.str()?;
         let rank = DeliveryRank {
             behind: r.u64()?,
-            turn: r.u64()?,
+            sequence: r.u64()?,
         };
         match self.groups.restore_rank(name, rank) {
             true => Ok(()),

@@ -201,7 +201,7 @@ impl Partition {
             queue.log.hold(letter.position);
             let kind = OutboxKind::DeadLetter {
                 received_before: letter.receive_count,
-                first_received_at: if self.format.has_turns() {
+                first_received_at: if self.format.requeues_at_back() {
                     letter.first_received_at
                 } else {
                     Timestamp::ZERO

@@ -94,11 +94,11 @@ impl StandardQueue {
             w.u64(position);
             write_history(w, &history);
             w.u64(rank.behind);
-            w.u64(rank.turn);
+            w.u64(rank.sequence);
         });
-        if self.tenants.turns.last > 0 {
+        if self.tenants.rank_allocator.last > 0 {
             let mut w = Writer::default();
-            w.u64(self.tenants.turns.last);
+            w.u64(self.tenants.rank_allocator.last);
             rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
         }
         let explicit = self.claims.iter().filter(|(_, claim)| claim.is_explicit);
@@ -133,7 +133,7 @@ impl StandardQueue {
                     let rank = if section == SECTION_RANKED {
                         DeliveryRank {
                             behind: r.u64()?,
-                            turn: r.u64()?,
+                            sequence: r.u64()?,
                         }
                     } else {
                         DeliveryRank::default()
@@ -141,7 +141,7 @@ impl StandardQueue {
                     self.tenants
                         .restore_returned(tenant, position, history, rank);
                 }
-                SECTION_LAST_SEQUENCE => self.tenants.turns.last = r.u64()?,
+                SECTION_LAST_SEQUENCE => self.tenants.rank_allocator.last = r.u64()?,
                 SECTION_CLAIMS => self.load_claim(r)?,
                 SECTION_EXPLICIT => {
                     let claim = self.claims.get_mut(&r.u64()?);

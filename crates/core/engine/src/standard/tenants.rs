@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ready::{Picked, Ready, ReceiveHistory};
-use crate::rank::{DeliveryRank, Turns};
+use crate::rank::{DeliveryRank, RankAllocator};
 
 /// Identifies a tenant. IDs are assigned in order of first appearance, and never reused.
 pub(super) type TenantId = u64;
@@ -67,7 +67,7 @@ pub(super) struct TenantQueues {
     /// The last assigned tenant ID.
     pub(super) last_id: TenantId,
     /// Assigns ranks to the returned messages of all tenants.
-    pub(super) turns: Turns,
+    pub(super) rank_allocator: RankAllocator,
     /// `None` while no message in the queue has a group.
     pub(super) grouped: Option<Box<GroupedTenants>>,
 }
@@ -247,7 +247,7 @@ impl TenantQueues {
         history: ReceiveHistory,
         behind: u64,
     ) {
-        let rank = self.turns.next(behind);
+        let rank = self.rank_allocator.next(behind);
         self.change(tenant, |ready, in_flight, _| {
             *in_flight = in_flight.saturating_sub(1);
             ready.returned.insert(position, history, rank);

@@ -196,7 +196,7 @@ impl World {
                         side,
                         command::Kind::RaiseFormat(proto::RaiseFormat { format }),
                     );
-                    model!(&mut self.sides[side].model, take_turns());
+                    model!(&mut self.sides[side].model, enable_requeue_at_back());
                 }
             }
             Op::RepeatProposal => {

@@ -42,7 +42,7 @@ struct Block {
     /// The value of `Index::uses` at its last use, if it is cached.
     last_use: u64,
     /// Serializes disk reads of the block. It exists only while there are readers.
-    turn: Weak<Mutex<()>>,
+    read_lock: Weak<Mutex<()>>,
     pins: u32,
     dropped: bool,
 }
@@ -55,7 +55,7 @@ pub(super) enum Found {
         put: u64,
         location: BlockLocation,
         /// Held while the block is read, so that concurrent readers then find it in the cache.
-        turn: Arc<Mutex<()>>,
+        read_lock: Arc<Mutex<()>>,
     },
 }
 
@@ -345,18 +345,18 @@ impl Index {
         let Some(Block {
             put,
             location: Some(location),
-            turn: shared,
+            read_lock: shared,
             ..
         }) = self.blocks.get_mut(&id)
         else {
             return Found::Missing;
         };
-        let turn = shared.upgrade().unwrap_or_default();
-        *shared = Arc::downgrade(&turn);
+        let read_lock = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&read_lock);
         Found::OnDisk {
             put: *put,
             location: location.clone(),
-            turn,
+            read_lock,
         }
     }
 

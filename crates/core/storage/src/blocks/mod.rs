@@ -376,7 +376,7 @@ impl BlockStore {
     /// corruption.
     fn try_read_block(&self, id: BlockId) -> Result<Option<BlockRecords>, BlockError> {
         let found = self.shared.index().find(id);
-        let (put, location, turn) = match found {
+        let (put, location, read_lock) = match found {
             Found::Missing => return Err(BlockError::Missing(id)),
             Found::Resident(records) => {
                 self.shared.stats.count_hit();
@@ -385,10 +385,10 @@ impl BlockStore {
             Found::OnDisk {
                 put,
                 location,
-                turn,
-            } => (put, location, turn),
+                read_lock,
+            } => (put, location, read_lock),
         };
-        let _turn = turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _read_guard = read_lock.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(records) = self.resident_block(id) {
             return Ok(Some(records));
         }

@@ -407,8 +407,8 @@ mod tests {
             texts.iter().map(|text| text.parse().unwrap()).collect()
         };
         let mixed = parse(&["[::1]:1", "[::2]:1", "[::3]:1", "1.1.1.1:1", "1.1.1.2:1"]);
-        let turns = parse(&["[::1]:1", "1.1.1.1:1", "[::2]:1", "1.1.1.2:1", "[::3]:1"]);
-        assert_eq!(alternating(mixed), turns);
+        let interleaved = parse(&["[::1]:1", "1.1.1.1:1", "[::2]:1", "1.1.1.2:1", "[::3]:1"]);
+        assert_eq!(alternating(mixed), interleaved);
         let one_family = parse(&["1.1.1.1:1", "1.1.1.2:1"]);
         assert_eq!(alternating(one_family.clone()), one_family);
     }

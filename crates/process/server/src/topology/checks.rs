@@ -15,7 +15,7 @@ const BLOCKED_MS: u64 = 60_000;
 /// The largest number of findings in a response. Those with the lowest priority are only counted.
 const FINDINGS_MAX: usize = 50;
 /// The number of findings about one kind of resource that are listed before those of the next kind.
-const TURN_FINDINGS: usize = 5;
+const FINDINGS_PER_KIND: usize = 5;
 /// The largest number of notes that name their connection.
 const NOTES_MAX: usize = 5;
 /// Error messages can quote a destination's response.
@@ -69,7 +69,7 @@ pub(super) fn run(visible: &Visible<'_>) -> Checks {
         let count = counts.entry(group).or_default();
         let priority = (
             Reverse(finding.severity),
-            *count / TURN_FINDINGS,
+            *count / FINDINGS_PER_KIND,
             is_backlog,
         );
         *count += 1;

@@ -219,13 +219,13 @@ impl Invoker {
     async fn process(&self, mut slot: Slot, mut event: StoredEvent, permit: &Permit) -> Processed {
         let Self { cx, key, .. } = self;
         let (is_sweep, losses) = (matches!(slot, Slot::Sweep), event.losses);
-        let mut turn = self.isolation.try_enter(losses);
-        if turn.is_none() && !is_sweep {
+        let mut isolation_permit = self.isolation.try_enter(losses);
+        if isolation_permit.is_none() && !is_sweep {
             slot = Slot::Unassigned;
-            turn = self
+            isolation_permit = self
                 .hold(permit, self.isolation.enter(&cx.pool, losses))
                 .await;
-            if turn.is_none() {
+            if isolation_permit.is_none() {
                 return Ok(None);
             }
         }
@@ -234,7 +234,7 @@ impl Invoker {
             return Ok(None);
         };
         if let Err(condition) = next_attempt(key, &function, &event, cx.broker.now_ms()) {
-            drop((slot, turn));
+            drop((slot, isolation_permit));
             if is_sweep {
                 self.expired.notify_one();
             }
@@ -258,7 +258,7 @@ impl Invoker {
         let published = Version::find(&cx.broker, key, &version);
         let function = published.map_or(function, |version| version.function);
         let outcome = self.invoke(&function, worker, groups, &mut event).await;
-        drop(turn);
+        drop(isolation_permit);
         let Some(outcome) = outcome else {
             if event.losses == losses {
                 return Ok(Some(Disposition::RetryAfter(PAUSE)));

@@ -32,7 +32,7 @@ const STATUS_TARGET: &str = "host";
 pub(super) struct Isolation(Semaphore);
 
 /// Permission to run an event.
-pub(super) type Turn<'a> = (Option<SemaphorePermit<'a>>, Option<MutexGuard<'a, ()>>);
+pub(super) type IsolationPermit<'a> = (Option<SemaphorePermit<'a>>, Option<MutexGuard<'a, ()>>);
 
 impl Isolation {
     pub(super) const fn new() -> Self {
@@ -45,13 +45,13 @@ impl Isolation {
     }
 
     /// Admits an event that is not a suspect, if that needs no wait.
-    pub(super) fn try_enter(&self, losses: u32) -> Option<Turn<'_>> {
+    pub(super) fn try_enter(&self, losses: u32) -> Option<IsolationPermit<'_>> {
         let permit = (losses < SUSPECT_LOSSES).then(|| self.0.try_acquire())?;
         Some((Some(permit.ok()?), None))
     }
 
     /// Waits until an event may run. The caller must hold no worker.
-    pub(super) async fn enter<'a>(&'a self, pool: &'a Pool, losses: u32) -> Turn<'a> {
+    pub(super) async fn enter<'a>(&'a self, pool: &'a Pool, losses: u32) -> IsolationPermit<'a> {
         let (permits, exclusive) = match losses {
             ..SUSPECT_LOSSES => (1, None),
             SUSPECT_LOSSES..ALONE_LOSSES => (PERMITS / SUSPECTS_MAX, None),

@@ -113,19 +113,19 @@ fn each_occurrence_fires_once_while_leaders_alternate() {
                 let (mut progress, mut fired) =
                     (Progress::first(&new, start_ms + 1_000), Vec::new());
                 let mut due_ms = progress.due_ms(&new);
-                for (turn, from_ms) in (start_ms..end_ms)
+                for (leader_index, from_ms) in (start_ms..end_ms)
                     .step_by((term * MINUTE_MS) as usize)
                     .enumerate()
                 {
                     let period = [from_ms, end_ms.min(from_ms + term * MINUTE_MS)];
-                    if turn % 2 == 1 && is_legacy {
+                    if leader_index % 2 == 1 && is_legacy {
                         while due_ms < period[1] {
                             fired.push(progress.occurrence_ms);
                             due_ms = old.next(progress.occurrence_ms).unwrap();
                             progress = stored_by_legacy(due_ms);
                         }
                     } else {
-                        let timetable = [&new, &old][turn % 2];
+                        let timetable = [&new, &old][leader_index % 2];
                         fired.extend(
                             lead(&mut progress, timetable, period)
                                 .iter()

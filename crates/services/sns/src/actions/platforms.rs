@@ -230,9 +230,9 @@ pub(super) async fn create_endpoint(
     let of_application = found.ok_or_else(no_application)?;
     let attributes = request.endpoint_attributes()?;
     admit(cx, &attributes).await?;
-    for turn in 0..IDS_PER_TOKEN_MAX {
+    for generation in 0..IDS_PER_TOKEN_MAX {
         let arn = PlatformEndpointArn {
-            id: endpoint_id(&application, &request.token, turn).into(),
+            id: endpoint_id(&application, &request.token, generation).into(),
             application: application.clone(),
         };
         let kind = endpoints_of(&application);

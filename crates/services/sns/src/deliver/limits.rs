@@ -6,9 +6,9 @@ use std::time::Duration;
 /// queue partitions are time-sliced.
 pub(super) const WORKERS_MAX: usize = 4_096;
 /// The minimum run time of a worker before it is preempted for a waiting queue partition.
-pub(super) const TURN: Duration = Duration::from_secs(10);
+pub(super) const TIME_SLICE: Duration = Duration::from_secs(10);
 /// How often time slices are checked while queue partitions wait for a worker.
-pub(super) const TURN_CHECK_EVERY: Duration = Duration::from_secs(1);
+pub(super) const TIME_SLICE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a worker stays alive without messages, retaining its endpoint's health and rate limit state.
 pub(super) const LINGER: Duration = Duration::from_secs(30);
 /// The idle timeout while other queue partitions wait for a worker. It equals the rate limit period.

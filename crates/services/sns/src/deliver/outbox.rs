@@ -58,7 +58,7 @@ impl EntryInfo {
 pub(super) struct Outbox {
     broker: Broker,
     /// Serializes the capacity check and the eviction.
-    turn: Arc<Semaphore>,
+    eviction_lock: Arc<Semaphore>,
     /// Reasons that were logged already.
     logged: Arc<Mutex<BTreeSet<&'static str>>>,
 }
@@ -67,7 +67,7 @@ impl Outbox {
     pub(super) fn new(broker: Broker) -> Self {
         Self {
             broker,
-            turn: Arc::new(Semaphore::new(1)),
+            eviction_lock: Arc::new(Semaphore::new(1)),
             logged: Arc::default(),
         }
     }
@@ -84,12 +84,12 @@ impl Outbox {
         }
         let now = Duration::from_millis(self.broker.now_ms());
         let entry = entry(entry_info, outbound, not_sent, now);
-        let turn = self.turn.acquire().await;
+        let permit = self.eviction_lock.acquire().await;
         if !OutboxStore(&self.broker).has_capacity().await? {
             let before = now.saturating_sub(RETENTION);
             OutboxStore(&self.broker).evict(millis(before)).await?;
         }
-        drop(turn);
+        drop(permit);
         OutboxStore(&self.broker).put(&entry).await
     }
 

@@ -19,7 +19,7 @@ use tracing::{debug, error};
 use super::dispatch::Dispatcher;
 use super::held::HeldCopies;
 use super::inbox::PartitionInbox;
-use super::limits::{TURN, TURN_CHECK_EVERY, WORKERS_MAX};
+use super::limits::{TIME_SLICE, TIME_SLICE_CHECK_INTERVAL, WORKERS_MAX};
 use super::statuses::Statuses;
 use super::wakeup::Wakeup;
 
@@ -58,7 +58,7 @@ pub(super) async fn run(
                 }
                 ready.set(broker.next_deliveries());
             }
-            () = tokio::time::sleep(TURN_CHECK_EVERY), if !workers.waiting.is_empty() => workers.take_turns(),
+            () = tokio::time::sleep(TIME_SLICE_CHECK_INTERVAL), if !workers.waiting.is_empty() => workers.preempt_workers(),
         }
         workers.start_waiting();
         waiting.store(workers.waiting.len(), Ordering::Relaxed);
@@ -143,10 +143,10 @@ impl Workers {
     }
 
     /// Stops one worker per waiting queue partition, longest-running first, among those whose time slice has expired.
-    fn take_turns(&mut self) {
+    fn preempt_workers(&mut self) {
         let now = Instant::now();
         let mut over: Vec<&Running> = self.running.handles().collect();
-        over.retain(|running| now - running.since >= TURN && !running.stop.is_cancelled());
+        over.retain(|running| now - running.since >= TIME_SLICE && !running.stop.is_cancelled());
         over.sort_by_key(|running| running.since);
         for running in over.into_iter().take(self.waiting.len()) {
             running.stop.cancel();

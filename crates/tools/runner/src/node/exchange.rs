@@ -35,11 +35,11 @@ enum Standing {
 }
 
 /// A slot's state, as the node knows it.
-enum Turn {
+enum SlotState {
     /// The slot awaits an event, or the acknowledgement that it has left.
     Waiting(oneshot::Sender<Option<Event>>),
     /// The slot is running an invocation.
-    AtWork,
+    Busy,
 }
 
 struct State {
@@ -50,7 +50,7 @@ struct State {
     is_open: bool,
     /// The number of connections that have been closed.
     generation: u64,
-    turns: BTreeMap<u32, Turn>,
+    slots: BTreeMap<u32, SlotState>,
     hosted_processes: u32,
 }
 
@@ -161,7 +161,7 @@ impl Exchange {
                 sender: None,
                 is_open: false,
                 generation: 0,
-                turns: BTreeMap::new(),
+                slots: BTreeMap::new(),
                 hosted_processes: 0,
             }),
             standing: watch::Sender::new(standing),
@@ -198,7 +198,7 @@ impl Exchange {
 
     /// Records that a slot received an event through an individual request.
     pub(crate) fn note_work(&self, slot: u32) {
-        self.lock().turns.insert(slot, Turn::AtWork);
+        self.lock().slots.insert(slot, SlotState::Busy);
     }
 
     async fn speak(&self, slot: u32, said: &Said) -> Option<Option<Event>> {
@@ -212,11 +212,11 @@ impl Exchange {
         let heard = {
             let mut state = self.lock();
             if !state.is_open {
-                state.turns.remove(&slot);
+                state.slots.remove(&slot);
                 return None;
             }
             let (hand, heard) = oneshot::channel();
-            state.turns.insert(slot, Turn::Waiting(hand));
+            state.slots.insert(slot, SlotState::Waiting(hand));
             state.say(said);
             heard
         };
@@ -269,7 +269,7 @@ impl Exchange {
     fn mark_open(&self) {
         let mut state = self.lock();
         state.is_open = true;
-        let at_work: Vec<u32> = state.turns.keys().copied().collect();
+        let at_work: Vec<u32> = state.slots.keys().copied().collect();
         for process in at_work {
             state.say(&Said {
                 process,
@@ -286,7 +286,9 @@ impl Exchange {
         let mut state = self.lock();
         state.is_open = false;
         // Dropping the senders wakes the waiting slots.
-        state.turns.retain(|_, turn| matches!(turn, Turn::AtWork));
+        state
+            .slots
+            .retain(|_, slot_state| matches!(slot_state, SlotState::Busy));
     }
 
     async fn listen(&self, mut responses: StreamingResponse) {
@@ -325,11 +327,11 @@ impl Exchange {
         }
         let event = (!given.has_left).then(|| Event::of(given));
         let mut state = self.lock();
-        let turn = match &event {
-            Some(_) => state.turns.insert(slot, Turn::AtWork),
-            None => state.turns.remove(&slot),
+        let slot_state = match &event {
+            Some(_) => state.slots.insert(slot, SlotState::Busy),
+            None => state.slots.remove(&slot),
         };
-        if let Some(Turn::Waiting(hand)) = turn {
+        if let Some(SlotState::Waiting(hand)) = slot_state {
             // A slot that has stopped waiting is about to leave.
             let _ = hand.send(event.flatten());
         }

@@ -12,7 +12,7 @@ use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region};
 
 use self::delivery_failures::Failures;
 use self::partition_sets::{ReadyPartitions, RemotePolls};
-use self::receive_order::Turns;
+use self::receive_order::ReceiveOrder;
 use super::row_cache::Cached;
 use crate::model::Queue;
 
@@ -28,7 +28,7 @@ pub(crate) struct State {
     /// The requests that wait at remote leaders on behalf of this node's long polls.
     pub(crate) remote: RemotePolls,
     /// Decides which partition a receive tries first.
-    pub(crate) turns: Turns,
+    pub(crate) receive_order: ReceiveOrder,
 }
 
 impl State {

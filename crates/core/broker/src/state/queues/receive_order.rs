@@ -10,19 +10,19 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Long enough for a few commits.
-const TURN: Duration = Duration::from_millis(50);
+const TIME_SLICE: Duration = Duration::from_millis(50);
 /// One in this many time slices prioritizes a partition. The others prefer the partitions that this node leads.
-const ONE_IN: u64 = 4;
+const ROTATION_DIVISOR: u64 = 4;
 /// 2^32 divided by the golden ratio. Its multiples spread evenly, even when a consumer samples them at a fixed poll
 /// rate.
-const GOLDEN: u32 = 0x9e37_79b9;
+const GOLDEN_RATIO_HASH: u32 = 0x9e37_79b9;
 
-pub(crate) struct Turns {
+pub(crate) struct ReceiveOrder {
     started_at: Instant,
     receives: AtomicUsize,
 }
 
-impl Default for Turns {
+impl Default for ReceiveOrder {
     fn default() -> Self {
         Self {
             started_at: Instant::now(),
@@ -31,14 +31,16 @@ impl Default for Turns {
     }
 }
 
-impl Turns {
+impl ReceiveOrder {
     /// Sorts the partitions for one receive: the prioritized one first, then by `distance`, with ties in round-robin
     /// order.
-    pub(crate) fn order<P: Copy + Eq>(&self, partitions: &mut [P], distance: impl Fn(P) -> u8) {
+    pub(crate) fn sort<P: Copy + Eq>(&self, partitions: &mut [P], distance: impl Fn(P) -> u8) {
         if partitions.len() < 2 {
             return;
         }
-        let first = self.whose(partitions.len()).map(|at| partitions[at]);
+        let first = self
+            .prioritized_index(partitions.len())
+            .map(|at| partitions[at]);
         partitions.rotate_left(self.receives.fetch_add(1, Ordering::Relaxed) % partitions.len());
         // Each distance is computed once, because leaders can change during the sort, and an inconsistent order can
         // panic.
@@ -47,11 +49,15 @@ impl Turns {
     }
 
     /// The index of the partition that has priority in the current time slice, if any.
-    fn whose(&self, partition_count: usize) -> Option<usize> {
-        let turn = (self.started_at.elapsed().as_millis() / TURN.as_millis()) as u32;
-        let lot =
-            (u64::from(turn.wrapping_mul(GOLDEN)) * partition_count as u64 * ONE_IN) >> u32::BITS;
-        usize::try_from(lot).ok().filter(|at| *at < partition_count)
+    fn prioritized_index(&self, partition_count: usize) -> Option<usize> {
+        let time_slice = (self.started_at.elapsed().as_millis() / TIME_SLICE.as_millis()) as u32;
+        let slot = (u64::from(time_slice.wrapping_mul(GOLDEN_RATIO_HASH))
+            * partition_count as u64
+            * ROTATION_DIVISOR)
+            >> u32::BITS;
+        usize::try_from(slot)
+            .ok()
+            .filter(|at| *at < partition_count)
     }
 }
 
@@ -60,9 +66,9 @@ mod tests {
     use super::*;
 
     /// The partition that a receive tries first on a node that leads partition 0.
-    fn first(turns: &Turns, partitions: usize) -> usize {
+    fn first(order: &ReceiveOrder, partitions: usize) -> usize {
         let mut partitions: Vec<usize> = (0..partitions).collect();
-        turns.order(&mut partitions, |partition| u8::from(partition != 0));
+        order.sort(&mut partitions, |partition| u8::from(partition != 0));
         partitions[0]
     }
 
@@ -70,10 +76,10 @@ mod tests {
     async fn every_partition_gets_its_share_at_any_poll_rate() {
         const POLLS: usize = 2_400;
         for (partition_count, pause_ms) in [(2, 7), (3, 50), (3, 1_000), (4, 200), (6, 20_000)] {
-            let turns = Turns::default();
+            let order = ReceiveOrder::default();
             let mut firsts = vec![0_usize; partition_count];
             for _ in 0..POLLS {
-                firsts[first(&turns, partition_count)] += 1;
+                firsts[first(&order, partition_count)] += 1;
                 tokio::time::advance(Duration::from_millis(pause_ms)).await;
             }
             let share = POLLS / 4 / partition_count;
@@ -84,24 +90,24 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn concurrent_receives_agree_and_each_partition_is_first_about_every_second() {
-        let turns = Turns::default();
+        let order = ReceiveOrder::default();
         let mut last = [Instant::now(); 3];
         for _ in 0..1_000 {
-            let partition = first(&turns, 3);
-            assert!((0..20).all(|_| first(&turns, 3) == partition));
+            let partition = first(&order, 3);
+            assert!((0..20).all(|_| first(&order, 3) == partition));
             last[partition] = Instant::now();
-            assert!(last.iter().all(|at| at.elapsed() <= 21 * TURN));
-            tokio::time::advance(TURN).await;
+            assert!(last.iter().all(|at| at.elapsed() <= 21 * TIME_SLICE));
+            tokio::time::advance(TIME_SLICE).await;
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn partitions_at_equal_distance_rotate() {
-        let turns = Turns::default();
-        tokio::time::advance(TURN).await;
+        let order = ReceiveOrder::default();
+        tokio::time::advance(TIME_SLICE).await;
         let orders = [(); 3].map(|()| {
             let mut partitions = [0, 1, 2];
-            turns.order(&mut partitions, |partition| u8::from(partition == 2));
+            order.sort(&mut partitions, |partition| u8::from(partition == 2));
             partitions
         });
         assert_eq!(orders, [[0, 1, 2], [1, 0, 2], [0, 1, 2]]);

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Changed, Claim, DeliveryRank, Got, Message, ReceiveRequest, Settings, Turns, change, counts,
-    ended, expiry, next_change,
+    Changed, Claim, DeliveryRank, Got, Message, RankAllocator, ReceiveRequest, Settings, change,
+    counts, ended, expiry, next_change,
 };
 
 /// Five minutes.
@@ -37,7 +37,7 @@ pub(crate) struct Fifo {
     last_position: u64,
     used: Vec<Used>,
     attempts: Vec<Attempt>,
-    turns: Turns,
+    rank_allocator: RankAllocator,
     /// The ranks of the groups that were served and are free again.
     ranks: BTreeMap<String, DeliveryRank>,
 }
@@ -50,7 +50,7 @@ impl Fifo {
             last_position: 0,
             used: Vec::new(),
             attempts: Vec::new(),
-            turns: Turns::default(),
+            rank_allocator: RankAllocator::default(),
             ranks: BTreeMap::new(),
         }
     }
@@ -129,8 +129,8 @@ impl Fifo {
         }
     }
 
-    pub(crate) fn take_turns(&mut self) {
-        self.turns.are_taken = true;
+    pub(crate) fn enable_requeue_at_back(&mut self) {
+        self.rank_allocator.is_enabled = true;
     }
 
     fn is_free(&self, group: &str) -> bool {
@@ -153,7 +153,7 @@ impl Fifo {
             self.messages[index].claim = None;
         }
         if !was_free && self.is_free(&group) {
-            let rank = self.turns.next(self.last_position);
+            let rank = self.rank_allocator.next(self.last_position);
             match rank.filter(|_| !is_used_up) {
                 Some(rank) => self.ranks.insert(group, rank),
                 None => self.ranks.remove(&group),

@@ -52,16 +52,16 @@ pub(crate) type DeliveryRank = (u64, u64);
 
 /// Assigns ranks to returned messages, if the partition's format requeues them at the back.
 #[derive(Debug, Default)]
-pub(crate) struct Turns {
-    pub(crate) are_taken: bool,
+pub(crate) struct RankAllocator {
+    pub(crate) is_enabled: bool,
     last: u64,
 }
 
-impl Turns {
+impl RankAllocator {
     /// The rank of a message that returns now; `None` in format 1.
     fn next(&mut self, last_position: u64) -> Option<DeliveryRank> {
         self.last += 1;
-        self.are_taken.then_some((last_position, self.last))
+        self.is_enabled.then_some((last_position, self.last))
     }
 }
 

@@ -1,8 +1,8 @@
 //! A standard queue as a list of messages.
 
 use super::{
-    Changed, Claim, Got, Message, ReceiveRequest, Settings, Turns, change, counts, ended, expiry,
-    next_change,
+    Changed, Claim, Got, Message, RankAllocator, ReceiveRequest, Settings, change, counts, ended,
+    expiry, next_change,
 };
 
 /// A standard queue.
@@ -11,7 +11,7 @@ pub(crate) struct Standard {
     settings: Settings,
     messages: Vec<Message>,
     last_position: u64,
-    turns: Turns,
+    rank_allocator: RankAllocator,
 }
 
 impl Standard {
@@ -20,7 +20,7 @@ impl Standard {
             settings,
             messages: Vec::new(),
             last_position: 0,
-            turns: Turns::default(),
+            rank_allocator: RankAllocator::default(),
         }
     }
 
@@ -70,13 +70,16 @@ impl Standard {
         self.messages.retain(|m| expiry(m, retention_ms) > at);
     }
 
-    pub(crate) fn take_turns(&mut self) {
-        self.turns.are_taken = true;
+    pub(crate) fn enable_requeue_at_back(&mut self) {
+        self.rank_allocator.is_enabled = true;
     }
 
     /// Requeues a claimed message after the waiting messages or, in format 1, before all unreceived messages.
     fn return_message(&mut self, position: u64) {
-        let rank = self.turns.next(self.last_position).unwrap_or((0, 0));
+        let rank = self
+            .rank_allocator
+            .next(self.last_position)
+            .unwrap_or((0, 0));
         for m in self.messages.iter_mut().filter(|m| m.position == position) {
             m.claim = None;
             // The next receive dead-letters it, regardless of the backlog.

@@ -47,10 +47,10 @@ impl Limiter {
         let Some(elapsed) = self.elapsed else {
             return 0;
         };
-        let turns = PREFETCH_TIME_MAX.as_micros() / elapsed.as_micros().max(1);
-        let turns = usize::try_from(turns).unwrap_or(usize::MAX);
+        let batches_per_slot = PREFETCH_TIME_MAX.as_micros() / elapsed.as_micros().max(1);
+        let batches_per_slot = usize::try_from(batches_per_slot).unwrap_or(usize::MAX);
         let fit = PREFETCH_BYTES_MAX / self.bytes.max(1);
-        turns
+        batches_per_slot
             .saturating_mul(free)
             .min(fit)
             .min(PREFETCH_BATCHES_MAX)

@@ -12,17 +12,17 @@ use super::checkpoint::Progress as _;
 use super::expiry::ExpiredShards;
 use super::handler::ShardHandler;
 use super::schedule::{Schedule, Wait};
-use super::turn::{Active, ERROR_DELAY, Route, Turn};
+use super::shard_task::{Active, ERROR_DELAY, Route, ShardTask};
 use crate::supervisor::resume_panic;
 use crate::worker::ConfigSource;
 
 /// The maximum number of a route's tasks that concurrently load their checkpoint or wait for memory.
-const STARTING_TURNS_MAX: usize = 4;
+const STARTING_TASKS_MAX: usize = 4;
 /// The interval at which idle shards drop their cached checkpoints.
 const DEACTIVATE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A finished task, and when its shard needs the next one.
-type Ended<C, P> = (Turn<C, P>, Option<Wait>);
+type Ended<C, P> = (ShardTask<C, P>, Option<Wait>);
 
 /// A shard that needs a task.
 struct Due {
@@ -49,7 +49,7 @@ struct Plan {
 
 pub(super) struct Driver<S: ConfigSource, H: ShardHandler<S>> {
     route: Arc<Route<S, H>>,
-    turns: JoinSet<Ended<S::Config, H::Progress>>,
+    tasks: JoinSet<Ended<S::Config, H::Progress>>,
     schedule: Schedule<Box<Active<H::Progress>>>,
     expired: ExpiredShards,
     plan: Option<Plan>,
@@ -65,7 +65,7 @@ where
     pub(super) fn new(route: Route<S, H>) -> Self {
         Self {
             route: Arc::new(route),
-            turns: JoinSet::new(),
+            tasks: JoinSet::new(),
             schedule: Schedule::new(),
             expired: ExpiredShards::default(),
             plan: None,
@@ -77,7 +77,7 @@ where
     pub(super) async fn run(&mut self) {
         let route = Arc::clone(&self.route);
         let mut watch = route.host.broker().watch_stream(route.reader.stream);
-        let admission = Arc::new(Semaphore::new(STARTING_TURNS_MAX));
+        let admission = Arc::new(Semaphore::new(STARTING_TASKS_MAX));
         while let Some(config) = route.configs.current() {
             let mut changed = std::pin::pin!(route.configs.changed(&config));
             (self.plan, self.denied_until) = (None, None);
@@ -99,17 +99,17 @@ where
                 tokio::select! {
                     biased;
                     () = &mut changed => break,
-                    Some(ended) = self.turns.join_next() => match resume_panic(ended) {
-                        Some(ended) => self.end_turn(&config, ended),
+                    Some(ended) = self.tasks.join_next() => match resume_panic(ended) {
+                        Some(ended) => self.finish_task(&config, ended),
                         None => return,
                     },
-                    Some((due, admission)) = admitted => self.start_turn(&config, due, admission),
+                    Some((due, admission)) = admitted => self.start_task(&config, due, admission),
                     () = watch.changed() => {}
                     () = sleep_until(wake_at) => {}
                 }
             }
         }
-        while let Some(ended) = self.turns.join_next().await {
+        while let Some(ended) = self.tasks.join_next().await {
             resume_panic(ended);
         }
     }
@@ -150,14 +150,14 @@ where
         times.fold(self.deactivate_at, Instant::min)
     }
 
-    fn start_turn(&mut self, config: &S::Config, due: Due, admission: OwnedSemaphorePermit) {
+    fn start_task(&mut self, config: &S::Config, due: Due, admission: OwnedSemaphorePermit) {
         // The task checks again after its read. This check prevents a denied route from reading each of its shards.
         if !self.route.handler.may_read(config) {
             self.denied_until = Some(Instant::now() + ERROR_DELAY);
             return;
         }
         let route = Arc::clone(&self.route);
-        let mut turn = Turn {
+        let mut task = ShardTask {
             config: config.clone(),
             active: self.schedule.start(due.index),
             stream: due.stream,
@@ -165,22 +165,22 @@ where
             end: due.end,
             admission: Some(admission),
         };
-        self.turns.spawn(async move {
-            let wait = route.take_turn(&mut turn).await;
-            (turn, wait)
+        self.tasks.spawn(async move {
+            let wait = route.run_task(&mut task).await;
+            (task, wait)
         });
     }
 
-    fn end_turn(&mut self, config: &S::Config, (turn, mut wait): Ended<S::Config, H::Progress>) {
+    fn finish_task(&mut self, config: &S::Config, (task, mut wait): Ended<S::Config, H::Progress>) {
         // The result for an earlier configuration may be obsolete.
-        if turn.config != *config {
+        if task.config != *config {
             wait = Some(Wait::delay(Duration::ZERO));
         }
         if wait.is_none() {
             self.plan = None;
         }
-        let number = turn.stream.row.shards[turn.index].number;
-        self.schedule.end(number, wait, turn.active);
+        let number = task.stream.row.shards[task.index].number;
+        self.schedule.end(number, wait, task.active);
     }
 
     /// Applies a row, and counts the unread records of expired shards. Returns whether it must be repeated.

@@ -11,7 +11,7 @@ pub(crate) mod handler;
 pub(crate) mod lag;
 pub(crate) mod records;
 mod schedule;
-mod turn;
+mod shard_task;
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 
 use self::driver::Driver;
 use self::handler::{ShardHandler, StreamReader};
-use self::turn::Route;
+use self::shard_task::Route;
 use crate::limits::ROUTE_BYTES_MAX;
 use crate::worker::ConfigSource;
 

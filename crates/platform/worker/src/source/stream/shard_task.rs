@@ -42,7 +42,7 @@ pub(super) struct Active<P> {
 }
 
 /// The input of a shard's task.
-pub(super) struct Turn<C, P> {
+pub(super) struct ShardTask<C, P> {
     pub(super) config: C,
     pub(super) stream: Arc<Stream>,
     /// The shard's index in the stream's row.
@@ -55,35 +55,38 @@ pub(super) struct Turn<C, P> {
 
 impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
     /// Returns when the shard needs its next task, or `None` if it is closed and fully settled.
-    pub(super) async fn take_turn(&self, turn: &mut Turn<S::Config, H::Progress>) -> Option<Wait> {
-        let result = self.try_turn(turn).await;
-        turn.admission = None;
+    pub(super) async fn run_task(
+        &self,
+        task: &mut ShardTask<S::Config, H::Progress>,
+    ) -> Option<Wait> {
+        let result = self.try_run_task(task).await;
+        task.admission = None;
         result.unwrap_or_else(|stop| {
-            turn.active = None;
+            task.active = None;
             if let Stop::Failed(error) = stop {
-                self.handler.report(&turn.config, error);
+                self.handler.report(&task.config, error);
             }
             Some(Wait::delay(ERROR_DELAY))
         })
     }
 
-    async fn try_turn(
+    async fn try_run_task(
         &self,
-        turn: &mut Turn<S::Config, H::Progress>,
+        task: &mut ShardTask<S::Config, H::Progress>,
     ) -> Result<Option<Wait>, Stop> {
-        let (broker, config) = (self.host.broker(), &turn.config);
-        let shard = &turn.stream.row.shards[turn.index];
+        let (broker, config) = (self.host.broker(), &task.config);
+        let shard = &task.stream.row.shards[task.index];
         let start = self.handler.start(config, shard).ok_or(Stop::Reload)?;
-        let active = match turn.active.take() {
+        let active = match task.active.take() {
             Some(active) if !active.checkpoint.progress.is_obsolete(&start.progress) => active,
             _ => Box::new(Active {
                 checkpoint: start.load(broker, shard).await?,
                 window: None,
             }),
         };
-        let Active { checkpoint, window } = &mut **turn.active.insert(active);
+        let Active { checkpoint, window } = &mut **task.active.insert(active);
         let from = checkpoint.progress.next().max(1);
-        let unread = turn.end.next.saturating_sub(from);
+        let unread = task.end.next.saturating_sub(from);
         let idle = self.idle(checkpoint);
         let is_deadline = idle.until.is_some_and(|until| until <= Instant::now());
         if unread == 0 && shard.end == 0 && !is_deadline {
@@ -91,7 +94,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
         }
 
         let (full, window_length) = self.handler.batching(config);
-        let shards = turn.stream.open_shards().len().max(1);
+        let shards = task.stream.open_shards().len().max(1);
         let limit = BatchLimit {
             records: unread.max(1).min(full.records as u64) as usize,
             bytes: full.bytes.min(ROUTE_BYTES_MAX / EXPANSION / shards),
@@ -99,7 +102,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
         let mut source = ShardSource::new(broker, shard, from);
         let (_share, mut read) = tokio::select! {
             biased;
-            read = self.read(&turn.stream, &mut source, limit, turn.admission.take()) => read?,
+            read = self.read(&task.stream, &mut source, limit, task.admission.take()) => read?,
             () = self.configs.changed(config) => return Ok(Some(Wait::delay(Duration::ZERO))),
         };
 
@@ -128,7 +131,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
         let bytes: usize = read.records.iter().map(|record| record.payload.len()).sum();
         let is_partial = (1..full.records).contains(&read.records.len())
             && bytes < limit.bytes
-            && read.next >= turn.end.next
+            && read.next >= task.end.next
             && !read.at_end;
         let now = Instant::now();
         let (window_end, batch_end) = window.get_or_insert((now + window_length, 0));
@@ -136,7 +139,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
         if is_partial && now < *window_end && from >= *batch_end {
             return Ok(Some(Wait {
                 position: from + full.records as u64 - 1,
-                bytes: turn.end.bytes + (limit.bytes - bytes) as u64,
+                bytes: task.end.bytes + (limit.bytes - bytes) as u64,
                 until: Some(*window_end),
             }));
         }
@@ -145,7 +148,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
         }
 
         let wait = self
-            .process(config, (&turn.stream, shard), checkpoint, &mut read)
+            .process(config, (&task.stream, shard), checkpoint, &mut read)
             .await?;
         window.take_if(|(_, batch_end)| checkpoint.progress.next() >= *batch_end);
         Ok(wait)

@@ -170,10 +170,10 @@ fn show_logs() -> Result<(), Box<dyn std::error::Error>> {
     use tracing_subscriber::layer::SubscriberExt as _;
     use tracing_subscriber::util::SubscriberInitExt as _;
 
-    let Ok(wanted) = std::env::var("RUST_LOG") else {
+    let Ok(filter) = std::env::var("RUST_LOG") else {
         return Ok(());
     };
-    let targets: tracing_subscriber::filter::Targets = wanted.parse()?;
+    let targets: tracing_subscriber::filter::Targets = filter.parse()?;
     let lines = tracing_subscriber::fmt::layer()
         .with_timer(SimulatedTime)
         .with_writer(std::io::stderr);

@@ -179,7 +179,7 @@ async fn watch(node: &Server, stream: &str, selector: &str) -> Result<TcpStream,
 }
 
 /// Reads until `expected` occurs. Any bytes that were read after it are discarded.
-async fn read_until(connection: &mut TcpStream, wanted: &[u8]) -> Result<(), String> {
+async fn read_until(connection: &mut TcpStream, expected: &[u8]) -> Result<(), String> {
     let mut buffer = vec![0; 256 << 10];
     let mut filled = 0;
     loop {
@@ -192,11 +192,11 @@ async fn read_until(connection: &mut TcpStream, wanted: &[u8]) -> Result<(), Str
             return Err("media ended".to_owned());
         }
         filled += read;
-        if memchr::memmem::find(&buffer[..filled], wanted).is_some() {
+        if memchr::memmem::find(&buffer[..filled], expected).is_some() {
             return Ok(());
         }
         // Retain the tail, because the pattern may be split across reads.
-        let retained = filled.min(wanted.len());
+        let retained = filled.min(expected.len());
         buffer.copy_within(filled - retained..filled, 0);
         filled = retained;
     }
@@ -300,8 +300,8 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
             format!("{{\"StartSelectorType\":\"PRODUCER_TIMESTAMP\",\"StartTimestamp\":{at_s}}}");
         let started = Instant::now();
         let mut reader = watch(node, "archive", &selector).await?;
-        let wanted = format!("{at_s}.000");
-        read_until(&mut reader, wanted.as_bytes()).await?;
+        let expected = format!("{at_s}.000");
+        read_until(&mut reader, expected.as_bytes()).await?;
         let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         took.record(us).map_err(said)?;
     }

@@ -46,9 +46,9 @@ impl fmt::Debug for MachineTransport {
 impl Transport for MachineTransport {
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<BoxedConnection>> {
         let (network, from) = (Arc::clone(&self.network), self.machine);
-        let to = address.parse::<SocketAddr>().ok().and_then(|wanted| {
+        let to = address.parse::<SocketAddr>().ok().and_then(|target| {
             let machines = network.lock().ports.len();
-            (0..machines).find(|machine| self::address(*machine) == wanted)
+            (0..machines).find(|machine| self::address(*machine) == target)
         });
         async move {
             let to = to.ok_or(io::ErrorKind::AddrNotAvailable)?;

@@ -104,11 +104,11 @@ async fn change(
 /// Tests a key on every machine. `was_healthy` is true if the rotation started after all faults had ended.
 async fn try_everywhere(shared: &Shared, key: &str, was_whole: bool) {
     for machine in 0..shared.access.machines() {
-        let (at_ms, wanted) = (trace::now_ms(), key.to_owned());
+        let (at_ms, key_id) = (trace::now_ms(), key.to_owned());
         let is_whole = was_whole && is_member(shared, machine);
         let response = shared
             .access
-            .identify(machine, move |identity| is_let_in(identity, wanted))
+            .identify(machine, move |identity| is_let_in(identity, key_id))
             .await;
         let tried = KeyEvent::Tried {
             key: key.to_owned(),

@@ -120,15 +120,15 @@ async fn arrived(node: &Server, queues: &[String]) -> Result<u64, String> {
 }
 
 /// Waits until the queues have the expected number of messages.
-async fn arrive(node: &Server, queues: &[String], wanted: u64) -> Result<(), String> {
+async fn arrive(node: &Server, queues: &[String], expected: u64) -> Result<(), String> {
     let started = Instant::now();
     loop {
         let there = arrived(node, queues).await?;
-        if there >= wanted {
+        if there >= expected {
             return Ok(());
         }
         if started.elapsed() > ARRIVE_TIMEOUT {
-            return Err(format!("{there} of {wanted} deliveries arrived"));
+            return Err(format!("{there} of {expected} deliveries arrived"));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -91,8 +91,8 @@ async fn to_queues(
     };
     let started = Instant::now();
     let report = send::run(&plan).await;
-    let wanted = before + report.messages * queues.len() as u64;
-    arrive(&node[0], queues, wanted).await?;
+    let expected = before + report.messages * queues.len() as u64;
+    arrive(&node[0], queues, expected).await?;
     let deliveries = report.messages * queues.len() as u64;
     let per_s = deliveries as f64 / started.elapsed().as_secs_f64();
     bench.table.figure(Figure {

@@ -37,8 +37,8 @@ pub(super) fn plain(attributes: &Texts) -> Texts {
 }
 
 /// Tags that are missing or have another value. Other existing tags stay.
-pub(super) fn tags_differ(wanted: &Texts, there: &Texts) -> Vec<Difference> {
-    let mut found = differences(wanted, there, |_, _| false);
+pub(super) fn tags_differ(desired: &Texts, there: &Texts) -> Vec<Difference> {
+    let mut found = differences(desired, there, |_, _| false);
     for difference in &mut found {
         difference.what.insert_str(0, TAG);
     }
@@ -48,22 +48,22 @@ pub(super) fn tags_differ(wanted: &Texts, there: &Texts) -> Vec<Difference> {
 /// The attributes and the tags that have to be set.
 pub(super) fn split(differences: &[Difference]) -> (Texts, Texts) {
     let (mut attributes, mut tags) = (Texts::new(), Texts::new());
-    for Difference { what, wanted, .. } in differences {
+    for Difference { what, desired, .. } in differences {
         match what.strip_prefix(TAG) {
-            Some(key) => tags.insert(key.to_owned(), wanted.clone()),
-            None => attributes.insert(what.clone(), wanted.clone()),
+            Some(key) => tags.insert(key.to_owned(), desired.clone()),
+            None => attributes.insert(what.clone(), desired.clone()),
         };
     }
     (attributes, tags)
 }
 
 impl Importer<'_> {
-    pub(super) async fn make(&mut self, wanted: &Definitions) -> Result<(), Error> {
-        self.queues(&wanted.queues).await?;
-        if !wanted.topics.is_empty() {
-            self.topics(&wanted.topics).await?;
+    pub(super) async fn make(&mut self, desired: &Definitions) -> Result<(), Error> {
+        self.queues(&desired.queues).await?;
+        if !desired.topics.is_empty() {
+            self.topics(&desired.topics).await?;
         }
-        for stream in &wanted.streams {
+        for stream in &desired.streams {
             let done = self.stream(stream).await;
             self.note("stream", &stream.name, done)?;
         }
@@ -157,10 +157,10 @@ impl Importer<'_> {
     /// Compares an existing queue with its definition, and sets the attributes that differ.
     async fn queue(
         &self,
-        wanted: &Queue,
+        desired: &Queue,
         is_new: bool,
     ) -> Result<(Outcome, Vec<Difference>), Error> {
-        let Some(url) = reading::queue_url(self.server, &wanted.name).await? else {
+        let Some(url) = reading::queue_url(self.server, &desired.name).await? else {
             // The queue was deleted concurrently.
             return Ok((
                 Outcome::Rejected("the queue was deleted during the import".to_owned()),
@@ -168,17 +168,17 @@ impl Importer<'_> {
             ));
         };
         let there = reading::queue(self.server, &url).await?;
-        let attributes = wanted
+        let attributes = desired
             .arn_scope
-            .all_moved(&wanted.attributes, &there.arn_scope);
+            .all_moved(&desired.attributes, &there.arn_scope);
         // A server does not know the attributes that it leaves out, except the KMS key, which most queues don't have.
         let mut found = differences(&attributes, &there.attributes, |name, _| {
             name != "KmsMasterKeyId"
         });
         if is_new {
-            found.retain(|difference| is_document(&difference.wanted));
+            found.retain(|difference| is_document(&difference.desired));
         } else {
-            found.extend(tags_differ(&wanted.tags, &there.tags));
+            found.extend(tags_differ(&desired.tags, &there.tags));
         }
         if (is_new || self.is_update) && !self.is_dry_run {
             let (attributes, tags) = split(&found);

@@ -78,7 +78,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         .scope
         .apply(options.node.aws_client().await?)
         .with_retries();
-    let wanted = if options.source.contains("://") {
+    let desired = if options.source.contains("://") {
         let from = to.at(Endpoint::parse(&options.source)?);
         if from.endpoint().url() == to.endpoint().url() {
             return Err(Error::Message(format!(
@@ -101,8 +101,8 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         is_dry_run: options.dry_run,
         rows: Vec::new(),
     };
-    let made = importer.make(&wanted).await;
-    let (rows, notes) = (&importer.rows, &wanted.notes);
+    let made = importer.make(&desired).await;
+    let (rows, notes) = (&importer.rows, &desired.notes);
     let said = if options.json {
         outcome::document(rows, notes, options.dry_run)
     } else {
@@ -113,7 +113,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         print(&said)?;
     }
     made?;
-    let any = |wanted: fn(&Outcome) -> bool| rows.iter().any(|row| wanted(&row.outcome));
+    let any = |desired: fn(&Outcome) -> bool| rows.iter().any(|row| desired(&row.outcome));
     Ok(if any(|outcome| matches!(outcome, Outcome::Rejected(_))) {
         ExitCode::FAILURE
     } else if any(|outcome| *outcome == Outcome::Differs) {

@@ -16,7 +16,7 @@ const VALUE_CHARS_MAX: usize = 100;
 pub(super) struct Difference {
     pub(super) what: String,
     pub(super) is: Option<String>,
-    pub(super) wanted: String,
+    pub(super) desired: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -43,11 +43,11 @@ pub(super) struct Row {
 /// Compares the actual values with the desired ones. Servers omit some attributes that have default values; for a
 /// missing one, `is_default` decides whether the desired value is the default.
 pub(super) fn differences(
-    wanted: &Texts,
+    desired: &Texts,
     there: &Texts,
     is_default: impl Fn(&str, &str) -> bool,
 ) -> Vec<Difference> {
-    let differing = wanted
+    let differing = desired
         .iter()
         .filter(|(name, value)| match there.get(*name) {
             Some(is) => !is_same(is, value),
@@ -56,7 +56,7 @@ pub(super) fn differences(
     let difference = |(name, value): (&String, &String)| Difference {
         what: name.clone(),
         is: there.get(name).cloned(),
-        wanted: value.clone(),
+        desired: value.clone(),
     };
     differing.map(difference).collect()
 }
@@ -80,14 +80,14 @@ impl Row {
             return outcome.to_owned();
         }
         let is_changed = self.outcome == Outcome::Changed;
-        let shown = |Difference { what, is, wanted }: &Difference| {
+        let shown = |Difference { what, is, desired }: &Difference| {
             let is = is.as_ref().map(|is| one_line(is, VALUE_CHARS_MAX));
-            let wanted = one_line(wanted, VALUE_CHARS_MAX);
+            let desired = one_line(desired, VALUE_CHARS_MAX);
             match is {
-                Some(is) if is_changed => format!("{what} from {is} to {wanted}"),
-                None if is_changed => format!("{what} to {wanted}"),
-                Some(is) => format!("{what} is {is} and should be {wanted}"),
-                None => format!("{what} is not set and should be {wanted}"),
+                Some(is) if is_changed => format!("{what} from {is} to {desired}"),
+                None if is_changed => format!("{what} to {desired}"),
+                Some(is) => format!("{what} is {is} and should be {desired}"),
+                None => format!("{what} is not set and should be {desired}"),
             }
         };
         let shown: Vec<String> = self.differences.iter().map(shown).collect();
@@ -107,7 +107,7 @@ impl Row {
             _ => None,
         };
         let differences = self.differences.iter().map(|difference| {
-            json!({ "what": difference.what, "is": difference.is, "wanted": difference.wanted })
+            json!({ "what": difference.what, "is": difference.is, "wanted": difference.desired })
         });
         json!({
             "kind": self.kind,
@@ -142,7 +142,7 @@ pub(super) fn words(rows: &[Row], notes: &[String], is_dry_run: bool) -> String 
         let _ = writeln!(out, "note: {}", one_line(note, 4 * VALUE_CHARS_MAX));
     }
     let count =
-        |wanted: fn(&Outcome) -> bool| rows.iter().filter(|row| wanted(&row.outcome)).count();
+        |predicate: fn(&Outcome) -> bool| rows.iter().filter(|row| predicate(&row.outcome)).count();
     let made = count(|outcome| matches!(outcome, Outcome::Made | Outcome::MadeUnconfirmed));
     let changed = count(|outcome| *outcome == Outcome::Changed);
     let same = count(|outcome| *outcome == Outcome::Same);
@@ -181,9 +181,9 @@ mod tests {
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect()
         };
-        let wanted = texts(&[("A", "1"), ("B", "{}"), ("C", "2"), ("D", "3")]);
+        let desired = texts(&[("A", "1"), ("B", "{}"), ("C", "2"), ("D", "3")]);
         let there = texts(&[("C", "2"), ("D", "4")]);
-        let found = differences(&wanted, &there, |name, _| name == "A");
+        let found = differences(&desired, &there, |name, _| name == "A");
         let found: Vec<&str> = found
             .iter()
             .map(|difference| difference.what.as_str())

@@ -37,8 +37,8 @@ impl Importer<'_> {
             }
             Ok(arns) => arns,
         };
-        for wanted in topics {
-            let end = format!(":{}", wanted.name);
+        for desired in topics {
+            let end = format!(":{}", desired.name);
             let arn = arns.iter().find(|arn| arn.ends_with(&end)).cloned();
             let is_new = arn.is_none();
             let there = match arn {
@@ -46,40 +46,40 @@ impl Importer<'_> {
                     .await
                     .map(|topic| Some((arn, topic))),
                 None if self.is_dry_run => Ok(None),
-                None => self.new_topic(wanted).await.map(Some),
+                None => self.new_topic(desired).await.map(Some),
             };
             let there = match there {
                 Err(error) => {
-                    self.note("topic", &wanted.name, Err(error))?;
+                    self.note("topic", &desired.name, Err(error))?;
                     continue;
                 }
                 Ok(there) => there,
             };
             let done = match &there {
-                Some((arn, topic)) => self.topic(wanted, arn, topic, is_new).await,
+                Some((arn, topic)) => self.topic(desired, arn, topic, is_new).await,
                 None => Ok((Outcome::Made, Vec::new())),
             };
-            self.note("topic", &wanted.name, done)?;
-            for subscription in &wanted.subscriptions {
+            self.note("topic", &desired.name, done)?;
+            for subscription in &desired.subscriptions {
                 let done = self
-                    .subscription(wanted, subscription, there.as_ref())
+                    .subscription(desired, subscription, there.as_ref())
                     .await;
                 let (protocol, endpoint) = (&subscription.protocol, &subscription.endpoint);
-                let name = format!("{} -> {protocol} {endpoint}", wanted.name);
+                let name = format!("{} -> {protocol} {endpoint}", desired.name);
                 self.note("subscription", &name, done)?;
             }
         }
         Ok(())
     }
 
-    async fn new_topic(&self, wanted: &Topic) -> Result<(String, Topic), Error> {
-        let mut params = parameters(&[("Name", &wanted.name)]);
+    async fn new_topic(&self, desired: &Topic) -> Result<(String, Topic), Error> {
+        let mut params = parameters(&[("Name", &desired.name)]);
         params.extend(numbered(
             "Attributes.entry",
             ["key", "value"],
-            &plain(&wanted.attributes),
+            &plain(&desired.attributes),
         ));
-        params.extend(numbered("Tags.member", ["Key", "Value"], &wanted.tags));
+        params.extend(numbered("Tags.member", ["Key", "Value"], &desired.tags));
         let response = self
             .server
             .query(QueryService::Sns, "CreateTopic", &params)
@@ -89,12 +89,12 @@ impl Importer<'_> {
         Ok((arn, topic))
     }
 
-    async fn topic(&self, wanted: &Topic, arn: &str, there: &Topic, is_new: bool) -> Done {
-        let attributes = wanted
+    async fn topic(&self, desired: &Topic, arn: &str, there: &Topic, is_new: bool) -> Done {
+        let attributes = desired
             .arn_scope
-            .all_moved(&wanted.attributes, &there.arn_scope);
+            .all_moved(&desired.attributes, &there.arn_scope);
         let mut found = differences(&attributes, &there.attributes, is_default);
-        found.extend(tags_differ(&wanted.tags, &there.tags));
+        found.extend(tags_differ(&desired.tags, &there.tags));
         if (is_new || self.is_update) && !self.is_dry_run {
             let (attributes, tags) = split(&found);
             for (name, value) in &attributes {
@@ -129,10 +129,11 @@ impl Importer<'_> {
     async fn subscription(
         &self,
         topic: &Topic,
-        wanted: &Subscription,
+        desired: &Subscription,
         there: Option<&(String, Topic)>,
     ) -> Done {
-        let confirms = ["http", "https", "email", "email-json"].contains(&wanted.protocol.as_str());
+        let confirms =
+            ["http", "https", "email", "email-json"].contains(&desired.protocol.as_str());
         let made = if confirms {
             Outcome::MadeUnconfirmed
         } else {
@@ -141,15 +142,18 @@ impl Importer<'_> {
         let Some((topic_arn, at)) = there else {
             return Ok((made, Vec::new()));
         };
-        let endpoint = topic.arn_scope.moved(&wanted.endpoint, &at.arn_scope);
-        let attributes = topic.arn_scope.all_moved(&wanted.attributes, &at.arn_scope);
-        let is_it =
-            |other: &&Subscription| other.protocol == wanted.protocol && other.endpoint == endpoint;
+        let endpoint = topic.arn_scope.moved(&desired.endpoint, &at.arn_scope);
+        let attributes = topic
+            .arn_scope
+            .all_moved(&desired.attributes, &at.arn_scope);
+        let is_it = |other: &&Subscription| {
+            other.protocol == desired.protocol && other.endpoint == endpoint
+        };
         let Some(existing) = at.subscriptions.iter().find(is_it) else {
             if !self.is_dry_run {
                 let mut params = parameters(&[
                     ("TopicArn", topic_arn),
-                    ("Protocol", &wanted.protocol),
+                    ("Protocol", &desired.protocol),
                     ("Endpoint", &endpoint),
                 ]);
                 params.extend(numbered("Attributes.entry", ["key", "value"], &attributes));
@@ -165,11 +169,11 @@ impl Importer<'_> {
         };
         let found = differences(&attributes, &existing.attributes, is_default);
         if self.is_update && !self.is_dry_run {
-            for Difference { what, wanted, .. } in &found {
+            for Difference { what, desired, .. } in &found {
                 let params = [
                     ("SubscriptionArn", arn.as_str()),
                     ("AttributeName", what),
-                    ("AttributeValue", wanted),
+                    ("AttributeValue", desired),
                 ];
                 self.server
                     .query(
@@ -183,30 +187,30 @@ impl Importer<'_> {
         Ok((self.outcome_of(&found), found))
     }
 
-    pub(super) async fn stream(&self, wanted: &Stream) -> Done {
-        let there = reading::stream(self.server, &wanted.name).await?;
+    pub(super) async fn stream(&self, desired: &Stream) -> Done {
+        let there = reading::stream(self.server, &desired.name).await?;
         let is_new = there.is_none();
         let there = match there {
             Some((there, _)) => there,
             None if self.is_dry_run => return Ok((Outcome::Made, Vec::new())),
             None => {
-                let mut params = json!({ "StreamName": wanted.name });
-                if wanted.is_on_demand {
+                let mut params = json!({ "StreamName": desired.name });
+                if desired.is_on_demand {
                     params["StreamModeDetails"] = json!({ "StreamMode": "ON_DEMAND" });
                 } else {
-                    params["ShardCount"] = json!(wanted.shards);
+                    params["ShardCount"] = json!(desired.shards);
                 }
                 self.server
                     .json(JsonService::Kinesis, "CreateStream", &params)
                     .await?;
-                self.wait_until_ready(&wanted.name).await?
+                self.wait_until_ready(&desired.name).await?
             }
         };
-        let found = stream_differs(wanted, &there);
+        let found = stream_differs(desired, &there);
         if (is_new || self.is_update) && !self.is_dry_run {
             for difference in &found {
-                self.change_stream(&there, difference, wanted).await?;
-                self.wait_until_ready(&wanted.name).await?;
+                self.change_stream(&there, difference, desired).await?;
+                self.wait_until_ready(&desired.name).await?;
             }
         }
         if is_new {
@@ -219,22 +223,22 @@ impl Importer<'_> {
         &self,
         there: &Stream,
         difference: &Difference,
-        wanted: &Stream,
+        desired: &Stream,
     ) -> Result<(), Error> {
-        let mut params = json!({ "StreamName": wanted.name });
+        let mut params = json!({ "StreamName": desired.name });
         let action = match difference.what.as_str() {
             "mode" => {
-                params = json!({ "StreamARN": there.arn, "StreamModeDetails": { "StreamMode": difference.wanted } });
+                params = json!({ "StreamARN": there.arn, "StreamModeDetails": { "StreamMode": difference.desired } });
                 "UpdateStreamMode"
             }
             "shards" => {
-                params["TargetShardCount"] = json!(wanted.shards);
+                params["TargetShardCount"] = json!(desired.shards);
                 params["ScalingType"] = json!("UNIFORM_SCALING");
                 "UpdateShardCount"
             }
             "retention in hours" => {
-                params["RetentionPeriodHours"] = json!(wanted.retention_hours);
-                if wanted.retention_hours > there.retention_hours {
+                params["RetentionPeriodHours"] = json!(desired.retention_hours);
+                if desired.retention_hours > there.retention_hours {
                     "IncreaseStreamRetentionPeriod"
                 } else {
                     "DecreaseStreamRetentionPeriod"
@@ -271,7 +275,7 @@ impl Importer<'_> {
     }
 }
 
-fn stream_differs(wanted: &Stream, there: &Stream) -> Vec<Difference> {
+fn stream_differs(desired: &Stream, there: &Stream) -> Vec<Difference> {
     let mode = |stream: &Stream| {
         if stream.is_on_demand {
             "ON_DEMAND"
@@ -287,12 +291,12 @@ fn stream_differs(wanted: &Stream, there: &Stream) -> Vec<Difference> {
                 stream.retention_hours.to_string(),
             ),
         ]);
-        if !wanted.is_on_demand {
+        if !desired.is_on_demand {
             texts.insert("shards".to_owned(), stream.shards.to_string());
         }
         texts
     };
-    let mut found = differences(&texts(wanted), &texts(there), |_, _| false);
-    found.extend(tags_differ(&wanted.tags, &there.tags));
+    let mut found = differences(&texts(desired), &texts(there), |_, _| false);
+    found.extend(tags_differ(&desired.tags, &there.tags));
     found
 }

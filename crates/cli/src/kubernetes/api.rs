@@ -85,7 +85,7 @@ impl Api {
             })??;
         let (status, body) = split(&reply)?;
         match status {
-            200 => wanted(body),
+            200 => parse_replicas(body),
             401 | 403 => Err(Error::Message(format!(
                 "the Kubernetes API server denied access to StatefulSet {name}; grant the pod's \
                  service account `get` on statefulsets/scale"
@@ -165,7 +165,7 @@ fn split(reply: &[u8]) -> Result<(u16, &[u8]), Error> {
 }
 
 /// Parses the replica count of a Scale object. A missing count means zero.
-fn wanted(body: &[u8]) -> Result<u64, Error> {
+fn parse_replicas(body: &[u8]) -> Result<u64, Error> {
     let document: Value = serde_json::from_slice(body).map_err(|e| {
         Error::Message(format!(
             "the Kubernetes API server's response is not valid JSON: {e}"
@@ -190,14 +190,17 @@ mod tests {
     fn only_scale_objects_are_parsed() {
         let whole = b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n{\"kind\":\"Scale\",\"spec\":{\"replicas\":5}}";
         let (status, body) = split(whole).unwrap();
-        assert_eq!((status, wanted(body).unwrap()), (200, 5));
-        assert_eq!(wanted(b"{\"kind\":\"Scale\",\"spec\":{}}").unwrap(), 0);
+        assert_eq!((status, parse_replicas(body).unwrap()), (200, 5));
+        assert_eq!(
+            parse_replicas(b"{\"kind\":\"Scale\",\"spec\":{}}").unwrap(),
+            0
+        );
         for other in [
             &b"{\"kind\":\"Status\"}"[..],
             b"{\"kind\":\"Scale\",\"spec\":{\"replicas\":\"5\"}}",
             b"",
         ] {
-            assert!(wanted(other).is_err());
+            assert!(parse_replicas(other).is_err());
         }
         assert!(split(b"HTTP/1.0 200 OK\r\ncontent-").is_err());
         assert!(split(b"SSH-2.0\r\n").is_err());

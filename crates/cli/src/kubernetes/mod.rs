@@ -194,30 +194,30 @@ async fn reconcile(pod: &Pod, names: &Names) -> Result<String, Error> {
     if !plan::acts(&status, names) {
         return Ok(String::new());
     }
-    let wanted = pod.replicas(names).await?;
+    let desired = pod.replicas(names).await?;
     let operate = async |name: &str, body: Value| {
         pod.node
             .admin::<Value>(&format!("cluster/{name}"), &body)
             .await
     };
-    match plan::step(&status, wanted, names) {
+    match plan::step(&status, desired, names) {
         None => Ok(String::new()),
         Some(Step::Remove(address)) => {
             operate("remove", json!({ "node": address })).await?;
-            Ok(format!("scaling to {wanted} replicas: removing {address}"))
+            Ok(format!("scaling to {desired} replicas: removing {address}"))
         }
         Some(Step::Cancel(address)) => {
             operate("cancel", json!({})).await?;
             Ok(format!(
-                "scaling to {wanted} replicas: cancelled adding {address}"
+                "scaling to {desired} replicas: cancelled adding {address}"
             ))
         }
         Some(Step::Add(address)) if is_listening(&address).await => {
             operate("add", json!({ "address": address })).await?;
-            Ok(format!("scaling to {wanted} replicas: adding {address}"))
+            Ok(format!("scaling to {desired} replicas: adding {address}"))
         }
         Some(Step::Add(address)) => Ok(format!(
-            "scaling to {wanted} replicas: waiting for the pod at {address}"
+            "scaling to {desired} replicas: waiting for the pod at {address}"
         )),
     }
 }
@@ -254,7 +254,7 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
             Ok(document) if parse::<Status>(&document)?.node.is_some() => {
                 let status = parse::<Status>(&document)?;
                 match pod.replicas(&names).await {
-                    Ok(wanted) if names.own < wanted && status.change.is_none() => {
+                    Ok(desired) if names.own < desired && status.change.is_none() => {
                         tokio::time::sleep(RESTART_SPACING.mul_f64((names.own - target) as f64))
                             .await;
                         return say("the scale-down was cancelled");
@@ -277,7 +277,7 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
 async fn scale_down_target(pod: &Pod, names: &Names) -> Option<u64> {
     match pod.replicas_with_retries(names).await {
         // With 0 replicas the whole cluster is stopped, and later starts again with its volumes.
-        Ok(wanted) => (1..=names.own).contains(&wanted).then_some(wanted),
+        Ok(desired) => (1..=names.own).contains(&desired).then_some(desired),
         Err(error) => {
             // If the standard error is closed, the message is lost.
             let _ = say(&error.to_string());

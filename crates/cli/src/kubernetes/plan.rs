@@ -77,23 +77,23 @@ pub(super) fn has_live_member_below(status: &Status, count: u64, names: &Names) 
     ordinals(status, names, Member::is_up).any(|ordinal| ordinal < count)
 }
 
-/// The next step towards `wanted` members; None if there is nothing to do, or a change is under way.
-pub(super) fn step(status: &Status, wanted: u64, names: &Names) -> Option<Step> {
+/// The next step towards `desired` members; None if there is nothing to do, or a change is under way.
+pub(super) fn step(status: &Status, desired: u64, names: &Names) -> Option<Step> {
     // With 0 replicas the whole cluster is stopped, and its members are kept.
-    if wanted == 0 {
+    if desired == 0 {
         return None;
     }
     if let Some(change) = &status.change {
         let address = change.address.clone();
-        let is_unwanted = names.ordinal(&address).is_some_and(|n| n >= wanted);
+        let is_unwanted = names.ordinal(&address).is_some_and(|n| n >= desired);
         let has_not_come = change.kind == "add" && change.node.is_none();
         return (is_unwanted && has_not_come).then_some(Step::Cancel(address));
     }
     let members: Vec<u64> = ordinals(status, names, |_| true).collect();
-    if let Some(last) = members.iter().max().filter(|last| **last >= wanted) {
+    if let Some(last) = members.iter().max().filter(|last| **last >= desired) {
         return Some(Step::Remove(names.address(*last)));
     }
-    (0..wanted)
+    (0..desired)
         .find(|ordinal| !members.contains(ordinal))
         .map(|ordinal| Step::Add(names.address(ordinal)))
 }
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn members_follow_replica_count_one_at_a_time() {
-        let now = |members, wanted| step(&status(members, Value::Null), wanted, &names(0));
+        let now = |members, desired| step(&status(members, Value::Null), desired, &names(0));
         assert_eq!(now(THREE, 3), None);
         assert_eq!(now(THREE, 0), None, "put away");
         assert_eq!(now(THREE, 5), Some(Step::Add(names(0).address(3))));
@@ -169,7 +169,7 @@ mod tests {
                 json!({ "kind": kind, "address": address, "node": node }),
             )
         };
-        let now = |status: &Status, wanted| step(status, wanted, &names(0));
+        let now = |status: &Status, desired| step(status, desired, &names(0));
         let expected = change("add", 3, Value::Null);
         assert_eq!(now(&expected, 5), None);
         assert_eq!(now(&expected, 3), Some(Step::Cancel(names(0).address(3))));

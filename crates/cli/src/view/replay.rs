@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn only_error_objects_of_delivery_stream_are_replayed() {
-        for (key, wanted) in [
+        for (key, expected) in [
             (
                 "e/processing-failed/2026/12/24/03/clicks-1-2026-12-24-03-40-59-29e38c53",
                 true,
@@ -184,7 +184,7 @@ mod tests {
             ),
         ] {
             let key = format!("{key}-d9a4-4703-9804-71dc73fdfa2d");
-            assert_eq!(is_of(&key, "e/", "clicks"), wanted, "{key}");
+            assert_eq!(is_of(&key, "e/", "clicks"), expected, "{key}");
         }
     }
 }

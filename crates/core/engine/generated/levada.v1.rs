@@ -2373,7 +2373,7 @@ pub struct StreamRow {
     pub next_shard: u32,
     /// The target number of open shards of an UpdateShardCount in progress; 0 if there is none.
     #[prost(uint32, tag = "19")]
-    pub shards_wanted: u32,
+    pub desired_shards: u32,
     /// by name
     #[prost(message, repeated, tag = "20")]
     pub consumers: ::prost::alloc::vec::Vec<ConsumerRow>,

@@ -12,6 +12,7 @@ pub mod catalog;
 mod command_context;
 mod compatibility;
 pub mod config;
+mod desired_config;
 mod effects;
 mod encoded_command;
 mod fifo;
@@ -30,7 +31,6 @@ mod topic;
 mod trace;
 mod transfer;
 mod view;
-mod wanted;
 
 pub use blobs::{RETIRED_PREFIX, retired_key};
 pub use catalog::{

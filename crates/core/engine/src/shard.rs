@@ -91,8 +91,8 @@ impl Shard {
         self.horizon = self.log.next_position();
     }
 
-    fn configure_queues(&mut self, wanted: &[ShardQueueConfig], effects: &mut Effects) {
-        let numbers: BTreeSet<u64> = wanted.iter().map(|queue| queue.queue).collect();
+    fn configure_queues(&mut self, desired: &[ShardQueueConfig], effects: &mut Effects) {
+        let numbers: BTreeSet<u64> = desired.iter().map(|queue| queue.queue).collect();
         self.queues.retain(|number, _| {
             let stays = numbers.contains(number);
             if !stays {
@@ -102,7 +102,7 @@ impl Shard {
             }
             stays
         });
-        for config in wanted {
+        for config in desired {
             if let Some(queue) = self.queues.get_mut(&config.queue) {
                 queue.configure(*config, effects);
                 continue;

@@ -133,10 +133,10 @@ impl StandardQueue {
             .visibility_timeout_ms
             .unwrap_or(context.config.visibility_timeout_ms);
         let visible_at = context.at.plus_millis(timeout_ms.min(CLAIM_MS_MAX));
-        let wanted = receive.messages_max.min(limits::RECEIVE_MESSAGES_MAX) as usize;
+        let requested = receive.messages_max.min(limits::RECEIVE_MESSAGES_MAX) as usize;
         let count_max = context.receive_count_max();
         let mut at_once = Vec::new();
-        while received.claimed.len() < wanted {
+        while received.claimed.len() < requested {
             if (self.claims.len() + at_once.len()) as u64 >= context.config.in_flight_max {
                 received.over_limit = received.claimed.is_empty();
                 break;

@@ -360,10 +360,10 @@ async fn open_replicas(
     });
     let numbers = (0..membership.partitions).map(PartitionId).chain(placed);
     for partition in numbers.collect::<BTreeSet<_>>() {
-        let wanted = all
+        let should_open = all
             || router.replicas().has_replica(partition)
             || router.is_assigned(partition) == Some(true);
-        if wanted && partition != PartitionId::CATALOG {
+        if should_open && partition != PartitionId::CATALOG {
             let opened = router.replicas().open(partition).await;
             opened.map_err(|error| unreadable(partition, &error))?;
         }

@@ -433,7 +433,7 @@ impl Group {
     /// Starts an election if a pre-vote succeeds, so that a slow leader with a valid lease is not disrupted by a new
     /// term.
     #[boxed]
-    pub async fn elect_if_wanted(&self) {
+    pub async fn elect_with_pre_vote(&self) {
         self.stand_for_election(true).await;
     }
 

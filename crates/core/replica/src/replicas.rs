@@ -289,7 +289,7 @@ impl Replicas {
             if status.leader == Some(silent)
                 && self.stands_now(&status.voters, silent, group.id(), attempts)
             {
-                group.elect_if_wanted().await;
+                group.elect_with_pre_vote().await;
             }
         }
     }

@@ -82,7 +82,7 @@ impl Router {
 
     /// The node that should lead the partition in a healthy cluster.
     pub fn preferred_leader(&self, partition: PartitionId) -> Option<NodeId> {
-        let wish = self.catalog().read(|c| c.wanted_leader(partition));
+        let wish = self.catalog().read(|c| c.desired_leader(partition));
         self.leader_by(wish, partition)
     }
 

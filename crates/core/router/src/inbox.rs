@@ -45,7 +45,7 @@ impl<T> Sender<T> {
         }
         state.items.push_back(item);
         let count = state.items.len();
-        let served = state.waiting.take_if(|(_, wanted)| count >= *wanted);
+        let served = state.waiting.take_if(|(_, needed)| count >= *needed);
         drop(state);
         if let Some((receiver, _)) = served {
             receiver.wake();

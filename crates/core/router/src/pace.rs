@@ -216,17 +216,17 @@ mod tests {
 
     #[test]
     fn overlapping_proposal_waits_for_half_of_a_decaying_caller_estimate() {
-        let wanted = |pace: &Pace| pace.wait(true).commands;
+        let awaited = |pace: &Pace| pace.wait(true).commands;
         let mut pace = Pace::default();
-        assert_eq!(wanted(&pace), 0);
+        assert_eq!(awaited(&pace), 0);
         pace.gathered(1, 0);
-        assert_eq!(wanted(&pace), 1, "a single caller never waits");
+        assert_eq!(awaited(&pace), 1, "a single caller never waits");
         pace.gathered(63, 1);
-        assert_eq!(wanted(&pace), 32);
+        assert_eq!(awaited(&pace), 32);
         let mut iterations = 0;
-        while wanted(&pace) > 1 {
+        while awaited(&pace) > 1 {
             pace.gathered(1, 0);
-            assert!(wanted(&pace) < 32);
+            assert!(awaited(&pace) < 32);
             iterations += 1;
         }
         assert!(iterations < 60, "{iterations}");

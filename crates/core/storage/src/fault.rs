@@ -221,8 +221,8 @@ impl FaultDisk {
 /// The seeds for a test: `LEVADA_FAULT_SEEDS=1424` repeats one, and `LEVADA_FAULT_SEEDS=1000..2000` runs a range. The
 /// default is `0..default_count`.
 pub fn seeds(usual: u64) -> Range<u64> {
-    let wanted = std::env::var("LEVADA_FAULT_SEEDS").unwrap_or_default();
-    let (from, to) = wanted.split_once("..").unwrap_or((&wanted, ""));
+    let requested = std::env::var("LEVADA_FAULT_SEEDS").unwrap_or_default();
+    let (from, to) = requested.split_once("..").unwrap_or((&requested, ""));
     match (from.parse::<u64>(), to.parse()) {
         (Ok(from), Ok(to)) => from..to,
         (Ok(one), Err(_)) => one..one + 1,

@@ -103,7 +103,7 @@ pub enum DataDirError {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "data directory {path} belongs to cluster {found:#018x}, not to cluster {wanted:#018x}; use a data directory from the correct cluster, or an empty one"
+        "data directory {path} belongs to cluster {found:#018x}, not to cluster {requested:#018x}; use a data directory from the correct cluster, or an empty one"
     )]
     OtherCluster {
         /// The directory.
@@ -111,7 +111,7 @@ pub enum DataDirError {
         /// The cluster that it belongs to.
         found: u64,
         /// The requested cluster ID.
-        wanted: u64,
+        requested: u64,
     },
 }
 
@@ -288,7 +288,7 @@ impl DataDir {
             return Err(DataDirError::OtherCluster {
                 path: self.path.clone(),
                 found,
-                wanted: cluster_id,
+                requested: cluster_id,
             });
         }
         if self.node.cluster_id == Some(cluster_id) && self.node.members == members {

@@ -50,11 +50,11 @@ pub enum MasterKeyError {
     Missing(String),
     /// A different master key is configured.
     #[error(
-        "the data is encrypted with the master key {wanted}, but the configured key is {given}; configure the original key, or set encryption.old_key_file to the original key to rotate to the new one"
+        "the data is encrypted with the master key {required}, but the configured key is {given}; configure the original key, or set encryption.old_key_file to the original key to rotate to the new one"
     )]
     Other {
         /// The name of the required key.
-        wanted: String,
+        required: String,
         /// The name of the configured key.
         given: String,
     },
@@ -135,14 +135,14 @@ impl MasterKeys {
     /// # Errors
     /// That master key is not configured, or is unavailable.
     pub fn unwrap(keys: Option<&Self>, wrapped: &WrappedKey) -> Result<DataKey, MasterKeyError> {
-        let wanted = &wrapped.master;
-        let keys = keys.ok_or_else(|| MasterKeyError::Missing(wanted.clone()))?;
+        let required = &wrapped.master;
+        let keys = keys.ok_or_else(|| MasterKeyError::Missing(required.clone()))?;
         let mut all = [Some(&keys.current), keys.old.as_ref()]
             .into_iter()
             .flatten();
-        let master = all.find(|master| master.name() == wanted);
+        let master = all.find(|master| master.name() == required);
         let master = master.ok_or_else(|| MasterKeyError::Other {
-            wanted: wanted.clone(),
+            required: required.clone(),
             given: keys.current.name().to_owned(),
         })?;
         let bytes = BASE64_STANDARD.decode(&wrapped.key);
@@ -150,7 +150,7 @@ impl MasterKeys {
             .map_err(|e| e.to_string())
             .and_then(|bytes| master.unwrap(&bytes));
         key.map_err(|reason| MasterKeyError::Failed {
-            name: wanted.clone(),
+            name: required.clone(),
             reason,
         })
     }

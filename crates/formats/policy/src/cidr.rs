@@ -85,9 +85,9 @@ mod tests {
             ("10.0.0.0/8", "ten", false),
             ("10.0.0.0/8", "", false),
         ];
-        for (range, address, wanted) in cases {
+        for (range, address, expected) in cases {
             let contains = Cidr::parse(range).map(|range| range.contains(address));
-            assert_eq!(contains, Ok(wanted), "{range} {address}");
+            assert_eq!(contains, Ok(expected), "{range} {address}");
         }
     }
 
@@ -108,8 +108,8 @@ mod tests {
             ("10.0.0.300/8", "Invalid IP address: 10.0.0.300"),
             ("host.example/8", "Nonstandard IP address: host.example"),
         ];
-        for (text, wanted) in cases {
-            assert_eq!(Cidr::parse(text), Err(wanted.to_owned()), "{text}");
+        for (text, expected) in cases {
+            assert_eq!(Cidr::parse(text), Err(expected.to_owned()), "{text}");
         }
     }
 }

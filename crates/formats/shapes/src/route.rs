@@ -7,11 +7,11 @@ use crate::schema::Operation;
 /// The index of the operation that a request addresses.
 pub fn route(operations: &[Operation], method: &Method, uri: &Uri) -> Option<usize> {
     let path = uri.path().trim_end_matches('/');
-    let has_parameter = |wanted| {
+    let has_parameter = |parameter| {
         uri.query()
             .unwrap_or_default()
             .split('&')
-            .any(|pair| pair == wanted)
+            .any(|pair| pair == parameter)
     };
     let candidates = operations.iter().enumerate().filter(|(_, operation)| {
         operation.method == method.as_str()

@@ -202,10 +202,12 @@ impl Route {
         let form = Form::parse(head.uri.query().unwrap_or("").as_bytes(), body)?;
         // For clients that cannot set `Accept`.
         match form.get("ContentType") {
-            Some(wanted) if wanted.eq_ignore_ascii_case("JSON") => {
+            Some(requested) if requested.eq_ignore_ascii_case("JSON") => {
                 self.protocol = Protocol::QueryJson
             }
-            Some(wanted) if wanted.eq_ignore_ascii_case("XML") => self.protocol = Protocol::Query,
+            Some(requested) if requested.eq_ignore_ascii_case("XML") => {
+                self.protocol = Protocol::Query
+            }
             _ => {}
         }
         if let Some(name) = query_action(&form)

@@ -36,8 +36,8 @@ fn parse((position, definition): (usize, &str)) -> (String, Policy) {
 }
 
 /// The AWS managed policy with this path and name, if it exists.
-pub(crate) fn policy(wanted: &PolicyRef) -> Option<Policy> {
-    POLICIES.get(&wanted.0).cloned()
+pub(crate) fn policy(requested: &PolicyRef) -> Option<Policy> {
+    POLICIES.get(&requested.0).cloned()
 }
 
 /// All AWS managed policies, ordered by ARN.

@@ -179,7 +179,7 @@ impl Transaction<'_> {
     pub fn policies(
         &self,
         scope: PolicyScope,
-        wanted: &dyn Fn(&Policy) -> bool,
+        predicate: &dyn Fn(&Policy) -> bool,
         paging: Paging<'_>,
     ) -> Page<(PolicyRef, Policy)> {
         let mut page = Page::default();
@@ -187,7 +187,7 @@ impl Transaction<'_> {
             .marker
             .filter(|marker| marker.starts_with(BUILTIN_MARKER));
         if scope != PolicyScope::Builtin && after.is_none() {
-            let own = self.list(paging, |policy: &Policy| &policy.name, wanted);
+            let own = self.list(paging, |policy: &Policy| &policy.name, predicate);
             let with_ref = |policy: Policy| (self.ref_of(&policy), policy);
             page = own.map(with_ref);
         }
@@ -196,7 +196,7 @@ impl Transaction<'_> {
             let mut marker = after.unwrap_or(BUILTIN_MARKER).to_owned();
             for (reference, mut policy) in builtin::all() {
                 count_usage(&reference, &mut policy, &grants);
-                if reference.0 <= marker || !wanted(&policy) {
+                if reference.0 <= marker || !predicate(&policy) {
                     continue;
                 }
                 if page.items.len() >= paging.max() {

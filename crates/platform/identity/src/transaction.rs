@@ -189,7 +189,7 @@ impl<'a> Transaction<'a> {
         &self,
         paging: Paging<'_>,
         name_of: impl Fn(&T) -> &str,
-        wanted: impl Fn(&T) -> bool,
+        predicate: impl Fn(&T) -> bool,
     ) -> Page<T> {
         let prefix = format!("{}/", self.account);
         let mut after = paging.marker.map(|marker| self.value_name::<T>(marker));
@@ -206,7 +206,7 @@ impl<'a> Transaction<'a> {
                 let Ok(row) = decode_row::<T>(T::KIND, &name, &value) else {
                     continue;
                 };
-                if !wanted(&row) {
+                if !predicate(&row) {
                     continue;
                 }
                 if items.len() == paging.max() {
@@ -233,7 +233,7 @@ impl Transaction<'_> {
     pub fn all<T: Row, S>(
         &self,
         name_of: impl Fn(&T) -> &str,
-        wanted: impl Fn(&T) -> bool,
+        predicate: impl Fn(&T) -> bool,
         shown: impl Fn(T) -> S,
     ) -> Vec<S> {
         let mut all = Vec::new();
@@ -243,7 +243,7 @@ impl Transaction<'_> {
                 marker: behind.as_deref(),
                 max: Some(PAGE_MAX),
             };
-            let page = self.list(paging, &name_of, &wanted);
+            let page = self.list(paging, &name_of, &predicate);
             all.extend(page.items.into_iter().map(&shown));
             behind = page.marker;
             if behind.is_none() {

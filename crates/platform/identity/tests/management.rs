@@ -53,7 +53,7 @@ impl Map {
         if writes.iter().any(|write| {
             write
                 .if_version
-                .is_some_and(|wanted| wanted != version(write))
+                .is_some_and(|expected| expected != version(write))
         }) {
             return false;
         }

@@ -71,10 +71,10 @@ impl<K: Ord + Clone, H> Supervisor<K, H> {
     }
 
     /// Aborts the workers that are no longer needed. Their successors resume from the last commit.
-    pub fn retain(&mut self, mut is_wanted: impl FnMut(&K, &H) -> bool) {
+    pub fn retain(&mut self, mut is_needed: impl FnMut(&K, &H) -> bool) {
         for (_, (_, task)) in self
             .running
-            .extract_if(.., |key, (handle, _)| !is_wanted(key, handle))
+            .extract_if(.., |key, (handle, _)| !is_needed(key, handle))
         {
             self.keys.remove(&task.id());
             task.abort();

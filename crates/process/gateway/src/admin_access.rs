@@ -334,7 +334,7 @@ mod tests {
             HeaderMap::from_iter([(BACKUP_TOKEN, HeaderValue::from_static(token))])
         };
         use AdminCallers::{All, Loopback};
-        for (wanted, name, token, callers) in [
+        for (requested, name, token, callers) in [
             (Some("right"), "backup/begin", "right", All),
             (Some("right"), "backup/begin", "wrong", Loopback),
             (Some("right"), "backup/begin", "", Loopback),
@@ -343,7 +343,7 @@ mod tests {
             (None, "backup/begin", "", Loopback),
         ] {
             assert_eq!(
-                callers_of(&options(wanted), name, &sent(token)),
+                callers_of(&options(requested), name, &sent(token)),
                 callers,
                 "{name} {token}"
             );

@@ -147,8 +147,8 @@ impl Audit {
             }
             None => (None, None),
         };
-        let is_wanted = file.is_some() || events.is_some();
-        let audit = is_wanted.then(|| Self {
+        let should_record = file.is_some() || events.is_some();
+        let audit = should_record.then(|| Self {
             broker: OnceLock::new(),
             file,
             events,

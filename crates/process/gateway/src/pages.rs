@@ -39,7 +39,7 @@ impl Gateway {
         if let Some(response) = self.browsers.preflight(head) {
             return Some(response);
         }
-        if is_reading && welcome::is_wanted(head) {
+        if is_reading && welcome::is_requested(head) {
             let ready = self.admin.ready();
             let is_open = self.is_open_to_readers();
             return Some(welcome::page(

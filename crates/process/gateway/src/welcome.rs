@@ -12,7 +12,7 @@ const PAGE: &str = include_str!("welcome.html");
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// Whether the request is from a person's browser. API clients specify an action and do not request HTML.
-pub(crate) fn is_wanted(head: &Parts) -> bool {
+pub(crate) fn is_requested(head: &Parts) -> bool {
     let accepts = head.headers.get(header::ACCEPT);
     head.uri.path() == "/"
         && head.uri.query().is_none_or(str::is_empty)

@@ -161,9 +161,9 @@ pub(crate) async fn scan_backwards(
             let mut records = Vec::new();
             let mut at = start;
             while at < end {
-                let wanted = usize::try_from(end - at).unwrap_or(usize::MAX);
+                let count = usize::try_from(end - at).unwrap_or(usize::MAX);
                 let read = broker
-                    .read_shard_current(shard, at, wanted, READ_BYTES_MAX)
+                    .read_shard_current(shard, at, count, READ_BYTES_MAX)
                     .await?;
                 if read.next <= at {
                     break;

@@ -130,7 +130,7 @@ impl Publisher<'_> {
             let mut tally = Tally::default();
             for message in messages {
                 let attributes = message.outgoing.attributes;
-                let wanted = match filters::narrowed(
+                let selected = match filters::narrowed(
                     &self.host.expressions,
                     &audience,
                     attributes,
@@ -138,32 +138,32 @@ impl Publisher<'_> {
                 )
                 .await?
                 {
-                    Ok(wanted) => wanted,
+                    Ok(selected) => selected,
                     Err(exceeded) => {
                         return Ok(Err(
                             SnsError::invalid_because("FilterPolicy", exceeded).into()
                         ));
                     }
                 };
-                tally.filtered_out += audience.subscriptions.len() - wanted.subscriptions.len();
-                copies += wanted.subscriptions.len();
+                tally.filtered_out += audience.subscriptions.len() - selected.subscriptions.len();
+                copies += selected.subscriptions.len();
                 if copies > direct_copies_max && self.broker.can_defer(&audience.topic) {
                     return self.store(&audience.topic, messages).await;
                 }
-                matches.push(wanted);
+                matches.push(selected);
             }
             let mut outgoing = Vec::with_capacity(messages.len());
             let (spans, mut traced) = (
                 self.sample(&audience.topic, Some(&audience), messages),
                 Vec::new(),
             );
-            for (index, (message, wanted)) in messages.iter().zip(matches).enumerate() {
+            for (index, (message, selected)) in messages.iter().zip(matches).enumerate() {
                 let (mut copies, errors) = self
-                    .addressed(&wanted, &of_topic, message, &mut tally)
+                    .addressed(&selected, &of_topic, message, &mut tally)
                     .await?;
                 if let Some(&Some(span)) = spans.get(index) {
                     copies.span = Some(span.context);
-                    traced.push((index, span, wanted, errors));
+                    traced.push((index, span, selected, errors));
                 }
                 outgoing.push(copies);
             }

@@ -284,8 +284,8 @@ fn chosen<'a>(
                 continue;
             }
         };
-        let is_wanted = |policy: ReplayPolicy| policy.has(time_of(&stored, record));
-        if is_replayed && !policy.is_some_and(is_wanted) {
+        let is_in_range = |policy: ReplayPolicy| policy.has(time_of(&stored, record));
+        if is_replayed && !policy.is_some_and(is_in_range) {
             continue;
         }
         if *passes {

@@ -27,7 +27,7 @@ pub const POM: &str = include_str!("pom.xml");
 /// How often a starting Flink is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Substrings of the names of the required JARs.
-const WANTED: [&str; 2] = ["flink-sql-gateway", "connector-kinesis"];
+const REQUIRED_JARS: [&str; 2] = ["flink-sql-gateway", "connector-kinesis"];
 /// The JDK packages that Flink accesses by reflection to serialize objects.
 const OPENED: [&str; 11] = [
     "java.io",
@@ -143,20 +143,20 @@ impl FlinkInstallation {
     /// The JARs, in an order that is always the same.
     fn jars(&self) -> Result<Vec<PathBuf>, LocalError> {
         let mut jars = Vec::new();
-        for (directory, wanted) in [("", ""), ("lib", ""), ("opt", "flink-sql-gateway")] {
+        for (directory, required) in [("", ""), ("lib", ""), ("opt", "flink-sql-gateway")] {
             let Ok(entries) = fs::read_dir(self.flink.join(directory)) else {
                 continue;
             };
             for entry in entries {
                 let path = entry?.path();
                 let name = path.file_name().unwrap_or_default().to_string_lossy();
-                if name.ends_with(".jar") && name.starts_with(wanted) {
+                if name.ends_with(".jar") && name.starts_with(required) {
                     jars.push(path);
                 }
             }
         }
         jars.sort();
-        for missing in WANTED {
+        for missing in REQUIRED_JARS {
             let has = |jar: &PathBuf| {
                 jar.file_name()
                     .is_some_and(|name| name.to_string_lossy().contains(missing))

@@ -234,8 +234,8 @@ async fn execute(
         if is_query(statement.text) {
             run.modes(&session, true).await?;
             let operation = session.submit(sent.text()).await.map_err(located)?;
-            let wanted = limit(statement.text);
-            let shown = show(query.form, &operation, wanted, &mut started.ran, out).await;
+            let row_limit = limit(statement.text);
+            let shown = show(query.form, &operation, row_limit, &mut started.ran, out).await;
             shown.map_err(|error| match error {
                 SqlError::Flink(error) => located(error),
                 error => error,

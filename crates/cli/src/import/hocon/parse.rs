@@ -142,8 +142,8 @@ impl Parser<'_> {
         comes
     }
 
-    fn take_while(&mut self, is_wanted: impl Fn(char) -> bool) -> String {
-        let end = self.rest.find(|c| !is_wanted(c)).unwrap_or(self.rest.len());
+    fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> String {
+        let end = self.rest.find(|c| !predicate(c)).unwrap_or(self.rest.len());
         let (taken, rest) = self.rest.split_at(end);
         self.line += taken.matches('\n').count();
         self.rest = rest;

@@ -198,7 +198,7 @@ impl<'a> Resolver<'a> {
         if pieces.len() < 2 || found.is_empty() {
             return Ok(found.pop());
         }
-        let is = |wanted: fn(&Value) -> bool| found.iter().all(|one| wanted(&one.value));
+        let is = |predicate: fn(&Value) -> bool| found.iter().all(|one| predicate(&one.value));
         if is(|value| matches!(value, Value::List(_))) {
             let lists = found.into_iter().filter_map(|one| match one.value {
                 Value::List(items) => Some(items),

@@ -113,9 +113,9 @@ impl Broker {
 
     /// Starts to split and merge shards until there are `desired` open shards with equal hash key ranges.
     #[boxed]
-    pub async fn update_shard_count(&self, stream: &Stream, wanted: u32) -> Change<Arc<Stream>> {
+    pub async fn update_shard_count(&self, stream: &Stream, desired: u32) -> Change<Arc<Stream>> {
         let mut row = stream.row.clone();
-        row.shards_wanted = wanted;
+        row.desired_shards = desired;
         row.set_status(StreamStatus::Updating);
         self.change_stream(row).await
     }

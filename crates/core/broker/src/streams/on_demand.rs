@@ -196,25 +196,25 @@ fn with_peak(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Option<St
 
 /// The minimum number of shards for the stream's peaks and its warm throughput. As at AWS, a stream that was
 /// provisioned with fewer shards than the on-demand default retains that count until its load grows.
-fn shards_wanted(row: &StreamRow) -> u32 {
+fn required_shards(row: &StreamRow) -> u32 {
     let shards_for =
         |rate: u64, of_shard: u64| rate.saturating_mul(HEADROOM_FACTOR).div_ceil(of_shard);
     let for_peaks = row.peaks.iter().map(|peak| {
         shards_for(peak.bytes_per_s, SHARD_BYTES_PER_S)
             .max(shards_for(peak.records_per_s, SHARD_RECORDS_PER_S))
     });
-    let wanted = for_peaks
+    let desired = for_peaks
         .max()
         .unwrap_or(0)
         .max(u64::from(row.warm_mib_per_s));
-    let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
-    wanted.clamp(1, ON_DEMAND_SHARDS_MAX.max(row.warm_mib_per_s))
+    let desired = u32::try_from(desired).unwrap_or(u32::MAX);
+    desired.clamp(1, ON_DEMAND_SHARDS_MAX.max(row.warm_mib_per_s))
 }
 
 /// The shards to split or merge now.
 fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
-    let wanted = shards_wanted(row) as usize;
+    let desired = required_shards(row) as usize;
     let rate_of = |shard: &ShardRow| rates.get(&shard.log).copied().unwrap_or_default();
     // Split hot shards first, then as many of the widest shards as are needed to reach the required count.
     let width = |shard: &ShardRow| hash_of(&shard.last_hash) - hash_of(&shard.first_hash);
@@ -230,9 +230,9 @@ fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Reshardin
         .filter(|shard| rate_of(shard).is_crowded())
         .count();
     let most = (ON_DEMAND_SHARDS_MAX as usize)
-        .max(wanted)
+        .max(desired)
         .saturating_sub(open.len());
-    let lacking = wanted.saturating_sub(open.len()).max(crowded).min(most);
+    let lacking = desired.saturating_sub(open.len()).max(crowded).min(most);
     if lacking > 0 {
         open[crowded..].sort_by_key(|shard| (std::cmp::Reverse(width(shard)), shard.number));
         let splits = open.iter().filter(|shard| width(shard) > 0).take(lacking);
@@ -244,12 +244,12 @@ fn steps(row: &StreamRow, day: u64, rates: &HashMap<u64, Rate>) -> Vec<Reshardin
         .peaks
         .iter()
         .any(|peak| peak.day + ON_DEMAND_MEMORY_DAYS <= day + 1);
-    let wanted = wanted.max(ON_DEMAND_SHARDS as usize);
-    if !remembers_all || open.len() < 2 * wanted {
+    let desired = desired.max(ON_DEMAND_SHARDS as usize);
+    if !remembers_all || open.len() < 2 * desired {
         return Vec::new();
     }
     open.sort_by_key(|shard| hash_of(&shard.first_hash));
-    let pairs = open.chunks_exact(2).take(open.len() - wanted);
+    let pairs = open.chunks_exact(2).take(open.len() - desired);
     pairs
         .map(|pair| Resharding::Merge(pair[0].number, pair[1].number))
         .collect()
@@ -322,7 +322,7 @@ mod tests {
     #[test]
     fn shard_count_covers_twice_the_peak_and_the_warm_throughput() {
         let mut row = with_peak(&stream(4), 7, &bytes(&[MIB, MIB, MIB / 2, MIB / 4])).unwrap();
-        assert_eq!(shards_wanted(&row), 6);
+        assert_eq!(required_shards(&row), 6);
         assert_eq!(splits(&steps(&row, 7, &HashMap::new())), [0, 1]);
         row.warm_mib_per_s = 7;
         assert_eq!(splits(&steps(&row, 7, &HashMap::new())), [0, 1, 2]);

@@ -133,11 +133,12 @@ impl Broker {
         region: &Region,
         after: Option<&str>,
         max: usize,
-        wanted: impl Fn(&proto::StreamRow) -> bool,
+        is_selected: impl Fn(&proto::StreamRow) -> bool,
     ) -> Vec<StreamQueue> {
         let rows: Vec<u64> = self.router.catalog().read(|catalog| {
             let account = account.to_string();
-            let found = catalog.stream_queues_after(&account, region.as_str(), after, max, wanted);
+            let found =
+                catalog.stream_queues_after(&account, region.as_str(), after, max, is_selected);
             found.into_iter().map(|(_, row)| row.queue).collect()
         });
         let queues = rows

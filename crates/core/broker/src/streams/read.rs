@@ -481,8 +481,8 @@ async fn read_object(
     {
         Ok(chunk) => {
             let start = chunk.partition_point(|(at, _)| *at < position);
-            let wanted = chunk[start..].iter().take(max);
-            Ok(Some(wanted.map(|(_, record)| record.clone()).collect()))
+            let requested = chunk[start..].iter().take(max);
+            Ok(Some(requested.map(|(_, record)| record.clone()).collect()))
         }
         Err(_) if group.read(|p| p.tiered_object(QueueId(object.log), object.first).is_none()) => {
             Ok(None)

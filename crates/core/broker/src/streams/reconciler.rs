@@ -216,12 +216,12 @@ async fn update(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteE
     row.shards
         .iter_mut()
         .for_each(|shard| shard.pending = false);
-    let steps = match row.shards_wanted {
+    let steps = match row.desired_shards {
         0 => Vec::new(),
-        wanted => steps_towards(&row, wanted),
+        desired => steps_towards(&row, desired),
     };
     if steps.is_empty() {
-        row.shards_wanted = 0;
+        row.desired_shards = 0;
         row.set_status(StreamStatus::Active);
         return Ok(row);
     }

@@ -106,10 +106,12 @@ pub(super) fn with_children(
 /// The next steps towards `desired` open shards with equal ranges. First, every shard that crosses a target boundary is
 /// split once. When none does, adjacent shards within a target range are merged in pairs. The result is empty when the
 /// target is reached.
-pub(super) fn steps_towards(row: &StreamRow, wanted: u32) -> Vec<Resharding> {
+pub(super) fn steps_towards(row: &StreamRow, desired: u32) -> Vec<Resharding> {
     let mut open: Vec<&ShardRow> = row.shards.iter().filter(|shard| is_open(shard)).collect();
     open.sort_by_key(|shard| hash_of(&shard.first_hash));
-    let starts: Vec<u128> = (0..wanted).map(|number| first_of(number, wanted)).collect();
+    let starts: Vec<u128> = (0..desired)
+        .map(|number| first_of(number, desired))
+        .collect();
     let inside = |shard: &ShardRow| {
         let (first, last) = (hash_of(&shard.first_hash), hash_of(&shard.last_hash));
         let from = starts.partition_point(|start| *start <= first);

@@ -98,7 +98,7 @@ impl Footprint {
             + consumers.chain(queues).sum::<u64>()
             + log_subscriptions_max(row) as u64 * WORKER_BYTES;
         // Requested shards count immediately, because a resharding cannot be rejected halfway.
-        let shards = row.shards.len() + row.shards_wanted as usize;
+        let shards = row.shards.len() + row.desired_shards as usize;
         Self::new(
             &row.account,
             &row.name,

@@ -62,7 +62,7 @@ impl Catalog {
     }
 
     /// The node that an operator has chosen to lead a partition.
-    pub fn wanted_leader(&self, partition: PartitionId) -> Option<NodeId> {
+    pub fn desired_leader(&self, partition: PartitionId) -> Option<NodeId> {
         self.members.leaders.get(&partition.0).copied().map(NodeId)
     }
 

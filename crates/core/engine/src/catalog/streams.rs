@@ -97,12 +97,12 @@ impl Catalog {
         region: &str,
         after: Option<&str>,
         max: usize,
-        wanted: impl Fn(&StreamRow) -> bool,
+        filter: impl Fn(&StreamRow) -> bool,
     ) -> Vec<(&StreamRow, &StreamQueueRow)> {
         let names = &self.streams.queues_by_name;
         after_name(names, account, region, after)
             .filter_map(|number| self.stream_queue(number))
-            .filter(|(stream, _)| wanted(stream))
+            .filter(|(stream, _)| filter(stream))
             .take(max)
             .collect()
     }

@@ -174,7 +174,7 @@ impl Catalog {
             let version = self
                 .value(&write.kind, &write.name)
                 .map_or(0, |v| v.version);
-            if write.if_version.is_some_and(|wanted| wanted != version) {
+            if write.if_version.is_some_and(|expected| expected != version) {
                 return Err(CommandError::Changed);
             }
             if let Some(value) = &write.value {

@@ -170,20 +170,20 @@ impl Partition {
     /// An open shard that this partition lacks is created with `missing_start` as its first position.
     fn conform_to(&mut self, catalog: &Catalog, missing_start: u64) -> Vec<Inconsistency> {
         let mut found = Vec::new();
-        let wanted = catalog.numbers_in(self.id);
+        let desired = catalog.numbers_in(self.id);
         let is_subscribed = |id: &QueueId| catalog.implicit_queue(*id).is_some();
         // The catalog may be from before an Unsubscribe.
         self.dropped.retain(|id, _| !is_subscribed(id));
         self.dropped_order.retain(|(_, id)| !is_subscribed(id));
         for id in self
             .numbers()
-            .difference(&wanted)
+            .difference(&desired)
             .filter(|id| !is_subscribed(id))
         {
             found.extend((!catalog.is_gone(*id)).then_some(Inconsistency::Orphaned(*id)));
             self.drop_queue(*id, &mut Effects::default());
         }
-        for id in wanted {
+        for id in desired {
             let (version, was_dropped) = (self.version_of(id), self.was_dropped(id));
             self.force_configuration(catalog, id);
             if catalog

@@ -263,18 +263,18 @@ impl ShardQueue {
         let timeout_ms = receive.visibility_timeout_ms;
         let timeout_ms = timeout_ms.unwrap_or(self.config.visibility_timeout_ms);
         let visible_at = at.plus_millis(timeout_ms.min(CLAIM_MS_MAX));
-        let wanted = receive.messages_max.min(RECEIVE_MESSAGES_MAX) as usize;
+        let requested = receive.messages_max.min(RECEIVE_MESSAGES_MAX) as usize;
         let count_max = self.config.receive_count_max;
         let last_hold = Hold::of_last_claim(format, at, visible_at)
             .filter(|_| side == Side::Live && count_max > 0);
         let records = self.side(side);
         let capacity = STREAM_QUEUE_IN_FLIGHT_MAX.saturating_sub(records.claims.len());
-        if capacity == 0 && wanted > 0 {
+        if capacity == 0 && requested > 0 {
             return None;
         }
         let mut claimed = Vec::new();
         let mut at_once = Vec::new();
-        while claimed.len() < wanted.min(capacity) {
+        while claimed.len() < requested.min(capacity) {
             let Some((position, history)) = records.pop() else {
                 break;
             };

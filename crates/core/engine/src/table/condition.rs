@@ -169,7 +169,7 @@ impl Step<'_> {
                 let operand = operand.of(item);
                 operand.is_some() && list.iter().any(|one| one.of(item) == operand)
             }
-            Self::Exists(path, wanted) => find(item, path).is_some() == *wanted,
+            Self::Exists(path, expected) => find(item, path).is_some() == *expected,
             Self::HasType(path, name) => {
                 find(item, path).is_some_and(|value| value.type_name() == *name)
             }

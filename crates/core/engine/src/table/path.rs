@@ -28,15 +28,15 @@ pub(super) fn project<'a>(item: &Item, paths: impl IntoIterator<Item = &'a Attri
 }
 
 fn select_of_map(map: &Item, paths: &[&[PathStep]]) -> Item {
-    let mut wanted: BTreeMap<&str, Vec<&[PathStep]>> = BTreeMap::new();
+    let mut requested: BTreeMap<&str, Vec<&[PathStep]>> = BTreeMap::new();
     for path in paths {
         if let Some((first, rest)) = path.split_first()
             && let Some(path_step::Kind::Name(name)) = &first.kind
         {
-            wanted.entry(name).or_default().push(rest);
+            requested.entry(name).or_default().push(rest);
         }
     }
-    let found = wanted.into_iter().filter_map(|(name, rest)| {
+    let found = requested.into_iter().filter_map(|(name, rest)| {
         let value = select(map.get(name)?, &rest)?;
         Some((name.to_owned(), value))
     });
@@ -53,15 +53,15 @@ fn select(value: &AttributeValue, paths: &[&[PathStep]]) -> Option<AttributeValu
             (!found.is_empty()).then_some(AttributeValue::M(found))
         }
         AttributeValue::L(list) => {
-            let mut wanted: BTreeMap<u32, Vec<&[PathStep]>> = BTreeMap::new();
+            let mut requested: BTreeMap<u32, Vec<&[PathStep]>> = BTreeMap::new();
             for path in paths {
                 if let Some((first, rest)) = path.split_first()
                     && let Some(path_step::Kind::Index(index)) = &first.kind
                 {
-                    wanted.entry(*index).or_default().push(rest);
+                    requested.entry(*index).or_default().push(rest);
                 }
             }
-            let found: Vec<AttributeValue> = wanted
+            let found: Vec<AttributeValue> = requested
                 .into_iter()
                 .filter_map(|(index, rest)| select(list.get(index as usize)?, &rest))
                 .collect();

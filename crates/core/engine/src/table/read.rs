@@ -209,7 +209,7 @@ impl<'a> Page<'a> {
             if filter.holds(seen) {
                 self.page.found += 1;
                 if !self.query.count_only {
-                    self.page.items.push(self.wanted(row, seen));
+                    self.page.items.push(self.output_item(row, seen));
                 }
             }
             let is_full =
@@ -239,7 +239,7 @@ impl<'a> Page<'a> {
         Some(held)
     }
 
-    fn wanted(&self, row: &Row, seen: &Item) -> Bytes {
+    fn output_item(&self, row: &Row, seen: &Item) -> Bytes {
         let all = self
             .index
             .is_none_or(|index| index.projection() == Projection::All);

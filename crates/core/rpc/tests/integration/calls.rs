@@ -20,8 +20,8 @@ async fn calls_succeed_in_every_class() {
             assert_eq!(response, Ok(body));
         }
         let who = peer.call(class, WHO, 0, Bytes::new(), PATIENCE).await;
-        let wanted = format!("Caller {{ node: NodeId(41), cluster: 9, class: {class:?} }}");
-        assert_eq!(who, Ok(Bytes::from(wanted)));
+        let expected = format!("Caller {{ node: NodeId(41), cluster: 9, class: {class:?} }}");
+        assert_eq!(who, Ok(Bytes::from(expected)));
     }
 }
 
@@ -31,14 +31,14 @@ async fn handler_errors_and_panics_return_remote_errors() {
     let peer = peers().get(&node.addr.to_string());
     let body = Bytes::from_static(b"no such shard");
     let response = peer.call(Class::Request, FAIL, 0, body, PATIENCE).await;
-    let wanted = CallError::Remote(RemoteError::new(7, "no such shard"));
-    assert_eq!(response, Err(wanted));
+    let expected = CallError::Remote(RemoteError::new(7, "no such shard"));
+    assert_eq!(response, Err(expected));
     for method in [PANIC, PANIC_LATER] {
         let response = peer
             .call(Class::Request, method, 0, Bytes::new(), PATIENCE)
             .await;
-        let wanted = RemoteError::new(code::HANDLER_FAILED, "the RPC request handler failed");
-        assert_eq!(response, Err(CallError::Remote(wanted)));
+        let expected = RemoteError::new(code::HANDLER_FAILED, "the RPC request handler failed");
+        assert_eq!(response, Err(CallError::Remote(expected)));
     }
     let body = Bytes::from_static(b"still here");
     let response = peer.call(Class::Request, ECHO, 0, body.clone(), PATIENCE);
@@ -66,8 +66,8 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
     let size = u32::try_from(bytes).expect("fits");
     let response = peer.call(Class::Bulk, GROW, size, Bytes::new(), PATIENCE);
     let words = "the RPC response (16777217 bytes) exceeds the limit of 16777216 bytes";
-    let wanted = RemoteError::new(code::TOO_LARGE, words);
-    assert_eq!(response.await, Err(CallError::Remote(wanted)));
+    let expected = RemoteError::new(code::TOO_LARGE, words);
+    assert_eq!(response.await, Err(CallError::Remote(expected)));
 
     let (sender, mut receiver) = peer
         .open(Class::Bulk, STREAM_ECHO, 0)

@@ -29,8 +29,8 @@ async fn killed_server_fails_calls_and_streams_immediately() {
     };
     let (responses, ()) = tokio::join!(calls, kill);
     let unreachable = Err(CallError::Unreachable { sent: true });
-    let wanted = (unreachable.clone(), unreachable.clone(), unreachable);
-    assert_eq!(responses, wanted);
+    let expected = (unreachable.clone(), unreachable.clone(), unreachable);
+    assert_eq!(responses, expected);
     assert_eq!(receiver.next().await, None);
     assert_eq!(sender.send(Bytes::new()).await, Err(Closed::Ended));
     until_state(&peer, PeerState::Refused).await;

@@ -60,7 +60,7 @@ fn cluster_id_is_persisted_and_cannot_change() {
         error,
         DataDirError::OtherCluster {
             found: 7,
-            wanted: 8,
+            requested: 8,
             ..
         }
     ));

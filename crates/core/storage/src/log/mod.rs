@@ -442,13 +442,13 @@ impl LogStore {
         if plan.disk.is_empty() {
             return Ok(plan.cached);
         }
-        let wanted = (plan.disk.end - plan.disk.start) as usize;
+        let expected = (plan.disk.end - plan.disk.start) as usize;
         let mut entries = self.threads.read(region(partition), plan.disk, max_bytes)?;
         self.shared
             .stats
             .disk_reads
             .fetch_add(entries.len() as u64, Ordering::Relaxed);
-        if entries.len() == wanted {
+        if entries.len() == expected {
             let mut bytes: usize = entries.iter().map(|e| e.bytes.len()).sum();
             entries.extend(plan.cached.into_iter().take_while(|e| {
                 bytes += e.bytes.len();

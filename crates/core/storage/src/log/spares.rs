@@ -56,8 +56,8 @@ impl Spares {
                 self.disk.rename(&path, &self.path(*count))?;
             }
         }
-        let wanted = (prefill_bytes / file_bytes).min(self.count_max);
-        while *count < wanted && Space::of(&self.dir)?.free_bytes >= LOW_SPACE_BYTES + file_bytes {
+        let target = (prefill_bytes / file_bytes).min(self.count_max);
+        while *count < target && Space::of(&self.dir)?.free_bytes >= LOW_SPACE_BYTES + file_bytes {
             let path = self.path(*count + 1);
             if let Err(error) = self.fill(&path, file_bytes) {
                 tracing::warn!(%error, "failed to preallocate a Raft log file");

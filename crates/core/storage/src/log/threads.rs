@@ -263,6 +263,6 @@ fn serve_purges(
             }
         }
         // Fails if no writer is waiting for the purge: the channel is full, or has no receiver.
-        let _unwanted = done.try_send(());
+        let _ignored = done.try_send(());
     }
 }

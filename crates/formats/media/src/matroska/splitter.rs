@@ -382,12 +382,12 @@ impl Splitter {
         let size = head.size.ok_or(SplitError::Malformed(
             "an element inside a Matroska Cluster does not declare its size",
         ))?;
-        let wanted = match head.id {
+        let is_needed = match head.id {
             id::TIMESTAMP | id::BLOCK_DURATION => size.min(8),
             id::SIMPLE_BLOCK | id::BLOCK => size.min(12),
             _ => 0,
         } as usize;
-        let Some(content) = content.get(..wanted) else {
+        let Some(content) = content.get(..is_needed) else {
             return Ok(false);
         };
         fragment.enter(&head, size)?;

@@ -85,7 +85,7 @@ impl Condition {
         match self {
             Self::Prefix(prefix) => text.starts_with(&**prefix),
             Self::Suffix(suffix) => text.ends_with(&**suffix),
-            Self::IgnoreCase(wanted) => *folded(text) == **wanted,
+            Self::IgnoreCase(expected) => *folded(text) == **expected,
             Self::PrefixIgnoringCase(prefix) => folded(text).starts_with(&**prefix),
             Self::SuffixIgnoringCase(suffix) => folded(text).ends_with(&**suffix),
             Self::Wildcard(wildcard) => wildcard.matches(text),

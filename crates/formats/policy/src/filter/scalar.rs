@@ -131,11 +131,11 @@ pub(super) fn units(text: &str, numbers: Numbers) -> Option<i64> {
     if point > WHOLE_DIGITS_MAX {
         return None;
     }
-    let wanted = usize::try_from(point + numbers.decimals as i64).unwrap_or(0);
+    let digit_count = usize::try_from(point + numbers.decimals as i64).unwrap_or(0);
     let taken = digits()
         .skip(zeros)
         .chain(std::iter::repeat(b'0'))
-        .take(wanted);
+        .take(digit_count);
     let size = taken.fold(0_i64, |size, digit| size * 10 + i64::from(digit - b'0'));
     (size <= numbers.units_max()).then_some(if negative { -size } else { size })
 }
@@ -201,8 +201,8 @@ mod tests {
             ("1 ", None),
             ("é", None),
         ];
-        for (text, wanted) in cases {
-            assert_eq!(units(text), wanted, "{text}");
+        for (text, expected) in cases {
+            assert_eq!(units(text), expected, "{text}");
         }
         assert_eq!(units(&format!("0.{}1", "0".repeat(100_000))), Some(0));
         assert_eq!(units(&"9".repeat(100_000)), None);
@@ -217,8 +217,8 @@ mod tests {
             ("5000000000.000001", None),
             ("9999999999.999999", None),
         ];
-        for (text, wanted) in cases {
-            assert_eq!(super::units(text, Numbers::OF_PATTERNS), wanted, "{text}");
+        for (text, expected) in cases {
+            assert_eq!(super::units(text, Numbers::OF_PATTERNS), expected, "{text}");
         }
     }
 }

@@ -107,9 +107,9 @@ mod tests {
             (r"a\\*", r"a\x", true),
             ("é*é", "éxé", true),
         ];
-        for (pattern, text, wanted) in cases {
+        for (pattern, text, expected) in cases {
             let matches = Wildcard::parse(pattern).map(|wildcard| wildcard.matches(text));
-            assert_eq!(matches, Ok(wanted), "{pattern} {text}");
+            assert_eq!(matches, Ok(expected), "{pattern} {text}");
         }
     }
 

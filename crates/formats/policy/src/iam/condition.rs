@@ -23,7 +23,7 @@ pub(super) struct Condition {
     /// Whether the operator has `Not`.
     negated: bool,
     /// The values to compare with. One must match or, with `Not`, none.
-    wanted: Wanted,
+    operands: Operands,
 }
 
 /// How a key with several values is compared: the prefix of an operator.
@@ -36,7 +36,7 @@ enum SetOperator {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Wanted {
+enum Operands {
     Text(Vec<Pattern>),
     TextIgnoringCase(Vec<Pattern>),
     Arn(Vec<Pattern>),
@@ -155,7 +155,7 @@ impl Condition {
         let texts = texts(values).ok_or_else(|| {
             format!("the value of {written} for {key} must be a string or an array of strings")
         })?;
-        let wanted = wanted(operator.kind, &texts, variables)
+        let operands = parse_operands(operator.kind, &texts, variables)
             .map_err(|reason| format!("{written} on {key}: {reason}"))?;
         Ok(Self {
             operator: written.to_owned(),
@@ -164,7 +164,7 @@ impl Condition {
             set_operator,
             if_exists,
             negated: operator.negated,
-            wanted,
+            operands,
         })
     }
 
@@ -177,10 +177,10 @@ impl Condition {
     }
 
     pub(super) fn patterns(&self) -> &[Pattern] {
-        match &self.wanted {
-            Wanted::Text(patterns) | Wanted::TextIgnoringCase(patterns) | Wanted::Arn(patterns) => {
-                patterns
-            }
+        match &self.operands {
+            Operands::Text(patterns)
+            | Operands::TextIgnoringCase(patterns)
+            | Operands::Arn(patterns) => patterns,
             _ => &[],
         }
     }
@@ -198,8 +198,8 @@ impl Condition {
                     && parts.next().is_some()
             })
         };
-        let has_fixed_values = match &self.wanted {
-            Wanted::Address(ranges) => !ranges.iter().any(|range| range.is_broad()),
+        let has_fixed_values = match &self.operands {
+            Operands::Address(ranges) => !ranges.iter().any(|range| range.is_broad()),
             _ => !self.patterns().is_empty() && self.patterns().iter().all(is_fixed),
         };
         has_fixed_values
@@ -219,14 +219,14 @@ impl Condition {
     /// condition with an empty value list never holds in an Allow statement, because an empty list must not grant
     /// access.
     pub(super) fn holds(&self, action: &str, context: &Context, denies: bool) -> bool {
-        if self.wanted == Wanted::Nothing && !denies {
+        if self.operands == Operands::Nothing && !denies {
             return false;
         }
         let values = context.get(&self.key);
         if values.is_none() && is_unsupported(&context.declared, &self.key, action) {
             return denies;
         }
-        if let Wanted::Absent(absent) = &self.wanted {
+        if let Operands::Absent(absent) = &self.operands {
             // "The key is absent or its value is null".
             return values.is_none_or(<[String]>::is_empty) == *absent;
         }
@@ -242,7 +242,7 @@ impl Condition {
         }
         let mut each = values
             .iter()
-            .map(|value| self.is_wanted(value, context) != self.negated);
+            .map(|value| self.matches_operand(value, context) != self.negated);
         match (self.set_operator, self.negated) {
             (SetOperator::All, _) | (SetOperator::Single, true) => each.all(|holds| holds),
             (SetOperator::Any, _) | (SetOperator::Single, false) => each.any(|holds| holds),
@@ -250,33 +250,33 @@ impl Condition {
     }
 
     fn is_filled(&self, context: &Context) -> bool {
-        match &self.wanted {
-            Wanted::Text(patterns) | Wanted::TextIgnoringCase(patterns) | Wanted::Arn(patterns) => {
-                patterns.iter().all(|one| one.is_filled(context))
-            }
+        match &self.operands {
+            Operands::Text(patterns)
+            | Operands::TextIgnoringCase(patterns)
+            | Operands::Arn(patterns) => patterns.iter().all(|one| one.is_filled(context)),
             _ => true,
         }
     }
 
-    fn is_wanted(&self, value: &str, context: &Context) -> bool {
-        match &self.wanted {
-            Wanted::Text(patterns) => patterns.iter().any(|one| one.matches(value, context)),
-            Wanted::TextIgnoringCase(patterns) => patterns
+    fn matches_operand(&self, value: &str, context: &Context) -> bool {
+        match &self.operands {
+            Operands::Text(patterns) => patterns.iter().any(|one| one.matches(value, context)),
+            Operands::TextIgnoringCase(patterns) => patterns
                 .iter()
                 .any(|one| one.matches_ignoring_case(value, context)),
-            Wanted::Arn(patterns) => patterns.iter().any(|one| one.matches_arn(value, context)),
-            Wanted::Number(order, numbers) => number(value)
+            Operands::Arn(patterns) => patterns.iter().any(|one| one.matches_arn(value, context)),
+            Operands::Number(order, numbers) => number(value)
                 .is_some_and(|this| numbers.iter().any(|that| order.holds(&this, that))),
-            Wanted::MomentMs(order, moments) => moment_ms(value)
+            Operands::MomentMs(order, moments) => moment_ms(value)
                 .is_some_and(|this| moments.iter().any(|that| order.holds(&this, that))),
-            Wanted::Bool(bools) => truth(value).is_some_and(|this| bools.contains(&this)),
-            Wanted::Address(ranges) => ranges.iter().any(|range| range.contains(value)),
-            Wanted::Absent(_) | Wanted::Nothing => false,
+            Operands::Bool(bools) => truth(value).is_some_and(|this| bools.contains(&this)),
+            Operands::Address(ranges) => ranges.iter().any(|range| range.contains(value)),
+            Operands::Absent(_) | Operands::Nothing => false,
         }
     }
 }
 
-fn wanted(kind: Kind, texts: &[&str], variables: bool) -> Result<Wanted, String> {
+fn parse_operands(kind: Kind, texts: &[&str], variables: bool) -> Result<Operands, String> {
     let patterns = |wildcards| {
         let syntax = Syntax {
             wildcards,
@@ -287,30 +287,30 @@ fn wanted(kind: Kind, texts: &[&str], variables: bool) -> Result<Wanted, String>
     };
     let no = |what: &str, text: &str| format!("\"{text}\" is not a valid {what}");
     if texts.is_empty() {
-        return Ok(Wanted::Nothing);
+        return Ok(Operands::Nothing);
     }
     Ok(match kind {
-        Kind::Equals => Wanted::Text(patterns(false)?),
-        Kind::IgnoringCase => Wanted::TextIgnoringCase(patterns(false)?),
-        Kind::Like => Wanted::Text(patterns(true)?),
-        Kind::Arn => Wanted::Arn(patterns(true)?),
-        Kind::Number(order) => Wanted::Number(
+        Kind::Equals => Operands::Text(patterns(false)?),
+        Kind::IgnoringCase => Operands::TextIgnoringCase(patterns(false)?),
+        Kind::Like => Operands::Text(patterns(true)?),
+        Kind::Arn => Operands::Arn(patterns(true)?),
+        Kind::Number(order) => Operands::Number(
             order,
             each(texts, |text| number(text).ok_or_else(|| no("number", text)))?,
         ),
-        Kind::Moment(order) => Wanted::MomentMs(
+        Kind::Moment(order) => Operands::MomentMs(
             order,
             each(texts, |text| {
                 moment_ms(text).ok_or_else(|| no("date", text))
             })?,
         ),
-        Kind::Bool => Wanted::Bool(each(texts, |text| {
+        Kind::Bool => Operands::Bool(each(texts, |text| {
             truth(text).ok_or_else(|| no("boolean", text))
         })?),
-        Kind::Address => Wanted::Address(each(texts, Cidr::parse_or_address)?),
+        Kind::Address => Operands::Address(each(texts, Cidr::parse_or_address)?),
         Kind::Null => match each(texts, |text| truth(text).ok_or_else(|| no("boolean", text)))?[..]
         {
-            [absent] => Wanted::Absent(absent),
+            [absent] => Operands::Absent(absent),
             _ => return Err("only one value is allowed".to_owned()),
         },
     })

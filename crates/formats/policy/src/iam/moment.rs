@@ -120,8 +120,8 @@ mod tests {
             ("", None),
             ("soon", None),
         ];
-        for (text, wanted) in cases {
-            assert_eq!(moment_ms(text), wanted, "{text}");
+        for (text, expected) in cases {
+            assert_eq!(moment_ms(text), expected, "{text}");
         }
     }
 }

@@ -324,10 +324,10 @@ mod tests {
             ("a", "A", false),
             ("", "x", false),
         ];
-        for (text, value, wanted) in cases {
+        for (text, value, expected) in cases {
             assert_eq!(
                 pattern(text).matches(value, &Context::new()),
-                wanted,
+                expected,
                 "{text} {value}"
             );
         }
@@ -354,10 +354,10 @@ mod tests {
             ("${*}", "x", false),
             ("$x{y}", "$x{y}", true),
         ];
-        for (text, value, wanted) in cases {
+        for (text, value, expected) in cases {
             assert_eq!(
                 pattern(text).matches(value, &context),
-                wanted,
+                expected,
                 "{text} {value}"
             );
         }
@@ -376,7 +376,7 @@ mod tests {
     #[test]
     fn aws_partition_in_pattern_matches_other_partitions() {
         let arn = "arn:aws-cn:sns:cn-north-1:123456789012:orders";
-        for (text, wanted) in [
+        for (text, expected) in [
             ("arn:aws-cn:sns:cn-north-1:123456789012:orders", true),
             ("arn:aws:sns:cn-north-1:123456789012:orders", true),
             ("arn:aws:sns:cn-*:*:ord*", true),
@@ -385,9 +385,9 @@ mod tests {
             ("arn:aws:sqs:cn-north-1:123456789012:orders", false),
         ] {
             let (pattern, context) = (pattern(text), Context::new());
-            assert_eq!(pattern.matches(arn, &context), wanted, "{text}");
-            assert_eq!(pattern.matches_arn(arn, &context), wanted, "{text}");
-            assert_eq!(pattern.matches_resource(arn, &context), wanted, "{text}");
+            assert_eq!(pattern.matches(arn, &context), expected, "{text}");
+            assert_eq!(pattern.matches_arn(arn, &context), expected, "{text}");
+            assert_eq!(pattern.matches_resource(arn, &context), expected, "{text}");
         }
         let of_china = pattern("arn:aws-cn:sns:cn-north-1:123456789012:orders");
         assert!(!of_china.matches(

@@ -60,9 +60,9 @@ mod tests {
     fn compact_removes_whitespace_outside_strings() {
         let text =
             " { \"a b\" : [ 1.50 , \"x\\u0041\\n\\\"\" , { } , [ ] , null ] , \"c\" : true } ";
-        let wanted = r#"{"a b":[1.50,"xA\n\"",{},[],null],"c":true}"#;
-        assert_eq!(compact(text).as_deref(), Ok(wanted));
-        assert_eq!(compact(wanted).as_deref(), Ok(wanted));
+        let expected = r#"{"a b":[1.50,"xA\n\"",{},[],null],"c":true}"#;
+        assert_eq!(compact(text).as_deref(), Ok(expected));
+        assert_eq!(compact(expected).as_deref(), Ok(expected));
     }
 
     /// Messages and positions match Jackson's. The first two were recorded from AWS.

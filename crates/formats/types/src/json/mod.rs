@@ -165,12 +165,12 @@ impl<'a> Reader<'a> {
         }
         if self.expect == Expect::Next {
             if found != ',' {
-                let wanted = if open.object {
+                let expected = if open.object {
                     "was expecting comma to separate Object entries"
                 } else {
                     "was expecting comma to separate Array entries"
                 };
-                return Err(self.unexpected(found, wanted));
+                return Err(self.unexpected(found, expected));
             }
             self.at += 1;
             self.skip_blanks();
@@ -190,8 +190,8 @@ impl<'a> Reader<'a> {
         match self.peek() {
             Some(':') => self.at += 1,
             Some(found) => {
-                let wanted = "was expecting a colon to separate field name and value";
-                return Err(self.unexpected(found, wanted));
+                let expected = "was expecting a colon to separate field name and value";
+                return Err(self.unexpected(found, expected));
             }
             None => return Err(self.unclosed(open)),
         }
@@ -208,9 +208,9 @@ impl<'a> Reader<'a> {
     }
 
     fn close(&mut self, open: Open, found: char) -> Result<Token<'a>, JsonError> {
-        let wanted = if open.object { '}' } else { ']' };
-        if found != wanted {
-            return Err(self.mismatched(open, found, wanted));
+        let expected = if open.object { '}' } else { ']' };
+        if found != expected {
+            return Err(self.mismatched(open, found, expected));
         }
         self.at += 1;
         self.location = self.at;

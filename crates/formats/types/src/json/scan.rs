@@ -121,8 +121,8 @@ impl<'a> Reader<'a> {
                 return Err(self.at_end("Unexpected end-of-input in character escape sequence"));
             };
             let Some(digit) = found.to_digit(16) else {
-                let wanted = "expected a hex-digit for character escape sequence";
-                return Err(self.unexpected(found, wanted));
+                let expected = "expected a hex-digit for character escape sequence";
+                return Err(self.unexpected(found, expected));
             };
             self.at += 1;
             code = code * 16 + digit;
@@ -196,8 +196,8 @@ impl<'a> Reader<'a> {
         self.unexpected(found, &format!("expected a valid value {VALUES}"))
     }
 
-    pub(super) fn unexpected(&self, found: char, wanted: &str) -> JsonError {
-        let message = format!("Unexpected character ({}): {wanted}", named(found));
+    pub(super) fn unexpected(&self, found: char, expected: &str) -> JsonError {
+        let message = format!("Unexpected character ({}): {expected}", named(found));
         JsonError::new(message, self.at)
     }
 
@@ -216,12 +216,12 @@ impl<'a> Reader<'a> {
         )
     }
 
-    pub(super) fn mismatched(&self, open: Open, found: char, wanted: char) -> JsonError {
+    pub(super) fn mismatched(&self, open: Open, found: char, expected: char) -> JsonError {
         let kind = if open.object { "Object" } else { "Array" };
         let start = redacted_location(self.text, open.start);
         JsonError::new(
             format!(
-                "Unexpected close marker '{found}': expected '{wanted}' (for {kind} starting at {start})"
+                "Unexpected close marker '{found}': expected '{expected}' (for {kind} starting at {start})"
             ),
             self.at + 1,
         )

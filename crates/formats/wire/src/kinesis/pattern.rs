@@ -82,7 +82,7 @@ fn is_consumer(resource: &str) -> bool {
 
 /// Matches `arn:aws.*:kinesis:.*:\d{12}:` followed by a resource for which `accepts` returns true. The region and
 /// partition may contain colons, so there can be several ways to split the ARN.
-fn any_resource(arn: &str, wanted: impl Fn(&str) -> bool) -> bool {
+fn any_resource(arn: &str, accepts: impl Fn(&str) -> bool) -> bool {
     // A longer ARN fails the length constraint anyway, and would be slow to scan.
     if arn.len() > STREAM_ARN_LEN_MAX || arn.contains(['\n', '\r']) {
         return false;
@@ -99,7 +99,7 @@ fn any_resource(arn: &str, wanted: impl Fn(&str) -> bool) -> bool {
         let account = &after_kinesis[pair[0] + 1..pair[1]];
         account.len() == 12
             && account.bytes().all(|b| b.is_ascii_digit())
-            && wanted(&after_kinesis[pair[1] + 1..])
+            && accepts(&after_kinesis[pair[1] + 1..])
     })
 }
 

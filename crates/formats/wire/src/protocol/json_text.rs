@@ -29,10 +29,10 @@ const fn is_marked(byte: u8) -> bool {
 }
 
 /// Whether any byte satisfies the predicate. The loop has no branch, so a block takes only a few instructions.
-fn has(bytes: &[u8], is_wanted: impl Fn(u8) -> bool) -> bool {
+fn has(bytes: &[u8], predicate: impl Fn(u8) -> bool) -> bool {
     bytes
         .iter()
-        .fold(false, |found, &byte| found | is_wanted(byte))
+        .fold(false, |found, &byte| found | predicate(byte))
 }
 
 fn write_block(json: &mut Vec<u8>, block: &[u8]) {

@@ -87,9 +87,9 @@ impl Signature {
     /// # Errors
     /// Returns AWS's error for the first check that fails.
     pub fn terms(&self, uri: &Uri, headers: &HeaderMap, now: BasicTime) -> Result<Terms, AwsError> {
-        let in_query = |wanted: &str| {
+        let in_query = |expected: &str| {
             let mut pairs = form_urlencoded::parse(uri.query()?.as_bytes());
-            pairs.find_map(|(name, value)| (name == wanted).then(|| value.into_owned()))
+            pairs.find_map(|(name, value)| (name == expected).then(|| value.into_owned()))
         };
         let said = Said::of(headers);
         if !self.presigned && in_query("X-Amz-Signature").is_some() {
@@ -164,12 +164,12 @@ impl Signature {
     ///
     /// # Errors
     /// The signature is scoped to another service.
-    pub fn is_for(&self, wanted: &str) -> Result<(), AwsError> {
-        if self.service == wanted {
+    pub fn is_for(&self, expected: &str) -> Result<(), AwsError> {
+        if self.service == expected {
             return Ok(());
         }
         Err(AwsError::wrong_signature(format!(
-            "Credential should be scoped to correct service: '{wanted}'. "
+            "Credential should be scoped to correct service: '{expected}'. "
         )))
     }
 

@@ -439,7 +439,7 @@ mod tests {
 
     #[test]
     fn conditions_match_request_context_keys() {
-        for (condition, wanted) in [
+        for (condition, expected) in [
             (r#"{"Bool": {"aws:SecureTransport": "false"}}"#, true),
             (r#"{"Bool": {"aws:SecureTransport": "true"}}"#, false),
             (
@@ -480,7 +480,7 @@ mod tests {
                     "Action": "sqs:SendMessage", "Resource": "*", "Condition": {condition}}}}}"#
             );
             let outcome = decided(Some(&policy), 222_222_222_222);
-            assert_eq!(outcome.is_ok(), wanted, "{condition}");
+            assert_eq!(outcome.is_ok(), expected, "{condition}");
         }
     }
 }

@@ -120,7 +120,7 @@ impl<'a> Scanner<'a> {
                 Step::Field(name) => {
                     key.and_then(|key| key.strip_prefix('"')?.strip_suffix('"')) == Some(name)
                 }
-                Step::Index(wanted) => key.is_none() && index == *wanted,
+                Step::Index(requested) => key.is_none() && index == *requested,
                 Step::Wildcard => true,
             };
             if is_selected {

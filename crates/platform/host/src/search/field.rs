@@ -151,15 +151,16 @@ impl<'de> Visitor<'de> for Probe<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<bool, A::Error> {
         let (first, path) = self.path.split_once('.').unwrap_or((self.path, ""));
-        let wanted = first.parse::<usize>().ok();
-        let probe = if wanted.is_some() {
+        let requested_index = first.parse::<usize>().ok();
+        let probe = if requested_index.is_some() {
             Self { path, ..self }
         } else {
             self
         };
         let (mut index, mut found) = (0, false);
         while let Some(matches) = items.next_element_seed(probe)? {
-            found |= matches && wanted.is_none_or(|wanted| wanted == index);
+            found |=
+                matches && requested_index.is_none_or(|requested_index| requested_index == index);
             index += 1;
         }
         Ok(found)

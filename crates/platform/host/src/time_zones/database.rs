@@ -137,7 +137,7 @@ impl Database {
     }
 
     /// Whether one of its zones has this [checksum](Zone::checksum).
-    pub fn has_checksum(&self, wanted: u32) -> bool {
+    pub fn has_checksum(&self, expected: u32) -> bool {
         let all = self.checksums.get_or_init(|| {
             let checksums = self.zones.iter().filter_map(|(name, entry)| match entry {
                 Entry::Embedded(data, _) => Some(checksum(name, data)),
@@ -145,7 +145,7 @@ impl Database {
             });
             checksums.collect()
         });
-        all.contains(&wanted)
+        all.contains(&expected)
     }
 
     /// Identifies the current and upcoming offsets of all zones. Unlike checksums, it does not depend on the options of `zic`.

@@ -133,10 +133,10 @@ pub(super) fn digest(segments: &[Arc<Segment>], digest: &Digest) -> Vec<Step> {
 
 /// The indexes of the steps that summarize a trace, each followed by those of its ancestors.
 fn by_importance(trace: &[StoredStep<'_>], matcher: &mut Matcher<'_>) -> Vec<usize> {
-    let latest = |is_wanted: &mut dyn FnMut(StoredStep<'_>) -> bool| -> Vec<usize> {
+    let latest = |is_selected: &mut dyn FnMut(StoredStep<'_>) -> bool| -> Vec<usize> {
         let indexes = (0..trace.len()).rev();
-        let wanted = indexes.filter(|index| is_wanted(trace[*index]));
-        wanted.take(DIGEST_STEPS).collect()
+        let matching = indexes.filter(|index| is_selected(trace[*index]));
+        matching.take(DIGEST_STEPS).collect()
     };
     let classes = [
         (0..trace.len().min(DIGEST_STEPS)).collect(),

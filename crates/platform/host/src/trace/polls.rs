@@ -27,14 +27,14 @@ impl Default for Polls {
 
 impl Polls {
     pub(super) fn search(&self, query: &Query, name: &str) -> Vec<Poll> {
-        let wanted = normalized(name);
-        let is_wanted = |poll: &&Poll| {
+        let normalized_name = normalized(name);
+        let is_selected = |poll: &&Poll| {
             (query.includes_other_accounts || poll.account == query.account)
-                && normalized(ResourceFilter::new(&poll.resource).substring()) == wanted
+                && normalized(ResourceFilter::new(&poll.resource).substring()) == normalized_name
         };
         let polls = self.0.iter().filter_map(|slot| {
             let slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
-            slot.as_deref().filter(is_wanted).cloned()
+            slot.as_deref().filter(is_selected).cloned()
         });
         polls.take(RESULTS_MAX).collect()
     }

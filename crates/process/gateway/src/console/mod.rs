@@ -370,9 +370,9 @@ async fn sign_in(
 }
 
 /// The value of a form field.
-fn member(form: &[u8], wanted: &str) -> String {
+fn member(form: &[u8], field_name: &str) -> String {
     let mut members = form_urlencoded::parse(form);
-    let found = members.find(|(name, _)| name == wanted);
+    let found = members.find(|(name, _)| name == field_name);
     let value = found.map(|(_, value)| value.trim().to_owned());
     value.unwrap_or_default()
 }

@@ -178,9 +178,9 @@ impl Listing<'_> {
         for steps in traces.into_values() {
             let filter = ResourceFilter::new(&self.selection.resource);
             let summary = summary::of(&Tree::new(steps), filter, &|arn| self.may_read(arn));
-            let is_wanted =
+            let is_selected =
                 |trace: &TraceSummary| !self.selection.failed_only || trace.failure.is_some();
-            self.traces.extend(summary.filter(is_wanted));
+            self.traces.extend(summary.filter(is_selected));
         }
         self.traces.sort_by_key(|trace| Reverse(trace.last.at_ms));
         // Each attempt of a schedule, and each write of a large deletion, starts a trace with the same ID.

@@ -31,8 +31,12 @@ pub(super) fn of(
     };
     // Entries are in the order of time.
     let related = Vec::from_iter(tree.entries.iter().filter(is_readable).filter(is_related));
-    let latest = |is_wanted: &dyn Fn(&Entry) -> bool| {
-        related.iter().rev().copied().find(|entry| is_wanted(entry))
+    let latest = |is_selected: &dyn Fn(&Entry) -> bool| {
+        related
+            .iter()
+            .rev()
+            .copied()
+            .find(|entry| is_selected(entry))
     };
     let last = latest(&|entry| entry.children.is_empty()).or_else(|| latest(&|_| true))?;
     // The error of an attempt explains more than the outcome that follows it.

@@ -104,18 +104,18 @@ pub(super) async fn stack_summaries(
 ) -> Result<api::ListStacksOutput, Failure> {
     call.permit_account()?;
     let filter = input.stack_status_filter.as_deref().unwrap_or_default();
-    let is_wanted = |status| filter.is_empty() || filter.contains(&status);
+    let is_included = |status| filter.is_empty() || filter.contains(&status);
     let (stacks, next_token) = call
         .store
         .list(
             call.caller,
             input.next_token.as_deref(),
-            is_wanted(api::StackStatus::DeleteComplete),
+            is_included(api::StackStatus::DeleteComplete),
         )
         .await?;
     let summaries = stacks
         .into_iter()
-        .filter(|stack| is_wanted(stack.status))
+        .filter(|stack| is_included(stack.status))
         .map(describe)
         .map(|stack| api::StackSummary {
             stack_id: stack.stack_id,

@@ -102,12 +102,12 @@ impl Store {
         includes_deleted: bool,
     ) -> Result<(Vec<Stack>, Option<String>), Failure> {
         let (rows, next) = self.response_page(&Group::stacks(caller), token).await?;
-        let is_wanted = |key: &String| includes_deleted || !key.starts_with(DELETED_PREFIX);
+        let is_included = |key: &String| includes_deleted || !key.starts_with(DELETED_PREFIX);
         let stacks = rows
             .iter()
-            .filter(|(key, _)| is_wanted(key))
+            .filter(|(key, _)| is_included(key))
             .map(|(_, bytes)| decode(bytes));
-        Ok((stacks.collect::<Result<_, _>>()?, next.filter(is_wanted)))
+        Ok((stacks.collect::<Result<_, _>>()?, next.filter(is_included)))
     }
 
     pub(crate) async fn reload(&self, id: &StackId) -> Result<Option<Stored>, Failure> {

@@ -115,22 +115,22 @@ impl Owner {
         mut entries: Vec<Entry>,
     ) -> Result<(), RouteError> {
         let first = guard.state.head().journal_end;
-        let wanted = first..first + entries.len() as u64;
-        for (entry, position) in entries.iter_mut().zip(wanted.clone()) {
+        let expected = first..first + entries.len() as u64;
+        for (entry, position) in entries.iter_mut().zip(expected.clone()) {
             entry.position = Some(position);
         }
         let records = entries.iter().map(records::pack).collect();
         let put = self.logs.journal.put(&self.broker, records).await;
         if !put
             .as_ref()
-            .is_ok_and(|got| got.iter().copied().eq(wanted.clone()))
+            .is_ok_and(|got| got.iter().copied().eq(expected.clone()))
         {
             self.unload();
             return Err(put.err().unwrap_or(RouteError::Unavailable));
         }
         let mut head = guard.state.head();
-        head.journal_end = wanted.end;
-        for (entry, position) in entries.into_iter().zip(wanted) {
+        head.journal_end = expected.end;
+        for (entry, position) in entries.into_iter().zip(expected) {
             head.apply(position, entry);
         }
         Ok(())

@@ -95,15 +95,15 @@ impl Names {
         !self.has_capacity(query, DATA_MAX) && self.matching(query).is_empty()
     }
 
-    pub(crate) fn matching(&self, wanted: &Series) -> Vec<u32> {
+    pub(crate) fn matching(&self, pattern: &Series) -> Vec<u32> {
         let any_unit = Series {
             unit: String::new(),
-            ..wanted.clone()
+            ..pattern.clone()
         };
         let from_there = self.ids.range::<Series, _>(&any_unit..);
         from_there
             .take_while(|(series, _)| series.matches(&any_unit))
-            .filter(|(series, _)| series.matches(wanted))
+            .filter(|(series, _)| series.matches(pattern))
             .map(|(_, id)| *id)
             .collect()
     }

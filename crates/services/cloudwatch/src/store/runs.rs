@@ -380,9 +380,9 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    async fn open(owner: &'a Owner, wanted: Vec<Run>) -> Result<Self, RouteError> {
-        let mut runs = Vec::with_capacity(wanted.len());
-        for run in wanted {
+    async fn open(owner: &'a Owner, selected: Vec<Run>) -> Result<Self, RouteError> {
+        let mut runs = Vec::with_capacity(selected.len());
+        for run in selected {
             runs.push((run, owner.directory(run).await?));
         }
         Ok(Self { owner, runs })

@@ -33,7 +33,7 @@ pub(super) async fn get(
     cx: &Context<'_>,
     request: BatchGetItemRequest,
 ) -> Result<BatchGetItemResponse, Failure> {
-    let mut wanted = Vec::new();
+    let mut table_reads = Vec::new();
     let mut size = EncodedSize::default();
     for (name, table_request) in request.request_items.unwrap_or_default() {
         let table = cx.table(Some(&name)).await?;
@@ -47,12 +47,12 @@ pub(super) async fn get(
                 return Err(duplicates().into());
             }
         }
-        wanted.push((name, table, table_request, projection));
+        table_reads.push((name, table, table_request, projection));
     }
     let mut response = BatchGetItemResponse::default();
     let mut consumed: Vec<ConsumedCapacity> = Vec::new();
     let mut bytes = 0;
-    for (name, table, table_request, projection) in wanted {
+    for (name, table, table_request, projection) in table_reads {
         let all = table_request.keys.as_deref().unwrap_or_default();
         let (mut items, mut units, mut done) = (Vec::new(), 0.0, 0);
         while done < all.len() && bytes < BATCH_GET_BYTES_MAX as u64 {

@@ -12,9 +12,9 @@ use crate::codec::{DynamoDbError, EncryptionDescription, EncryptionInput};
 pub(super) fn set(
     cx: &Context<'_>,
     row: &mut TableRow,
-    wanted: Option<&EncryptionInput>,
+    requested: Option<&EncryptionInput>,
 ) -> Result<(), DynamoDbError> {
-    match wanted.map(EncryptionInput::wanted) {
+    match requested.map(EncryptionInput::requested_key) {
         Some(Some(_)) if !cx.host.encryption().may_be_claimed() => {
             return Err(DynamoDbError::validation(NO_MASTER_KEY));
         }

@@ -83,14 +83,14 @@ pub(super) async fn update_backups(
     request: UpdateContinuousBackupsRequest,
 ) -> Result<ContinuousBackupsResponse, Failure> {
     let given = request.table_name.as_deref();
-    let wanted = request
+    let requested = request
         .point_in_time_recovery_specification
         .clone()
         .unwrap_or_default();
     let edit = |table: &Table| {
         let mut row = table.row.clone();
-        row.point_in_time = wanted.point_in_time_recovery_enabled == Some(true);
-        let days = wanted
+        row.point_in_time = requested.point_in_time_recovery_enabled == Some(true);
+        let days = requested
             .recovery_period_in_days
             .and_then(|days| u32::try_from(days).ok());
         row.recovery_days = match days {
@@ -145,13 +145,13 @@ pub(super) async fn update_time_to_live(
     cx: &Context<'_>,
     request: UpdateTimeToLiveRequest,
 ) -> Result<UpdateTimeToLiveResponse, Failure> {
-    let wanted = request
+    let requested = request
         .time_to_live_specification
         .clone()
         .unwrap_or_default();
     let (enabled, attribute) = (
-        wanted.enabled == Some(true),
-        wanted.attribute_name.unwrap_or_default(),
+        requested.enabled == Some(true),
+        requested.attribute_name.unwrap_or_default(),
     );
     let edit = |table: &Table| {
         let mut row = table.row.clone();

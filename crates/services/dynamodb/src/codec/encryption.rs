@@ -56,7 +56,7 @@ impl EncryptionInput {
     }
 
     /// The requested key, if encryption is enabled.
-    pub fn wanted(&self) -> Option<&str> {
+    pub fn requested_key(&self) -> Option<&str> {
         let is_on = self.enabled == Some(true);
         is_on.then(|| self.key.as_deref().unwrap_or(KEY_DEFAULT))
     }

@@ -267,10 +267,10 @@ output! {
 /// Rejects an update that conflicts with the current time to live settings.
 pub fn check_time_to_live(
     has: Option<&str>,
-    wanted: bool,
+    requested: bool,
     attribute: &str,
 ) -> Result<(), DynamoDbError> {
-    match (has, wanted) {
+    match (has, requested) {
         (Some(_), true) => Err(DynamoDbError::validation("TimeToLive is already enabled")),
         (None, false) => Err(DynamoDbError::validation("TimeToLive is already disabled")),
         (Some(has), false) if has != attribute => Err(DynamoDbError::validation(format!(

@@ -44,15 +44,15 @@ async fn current(
 pub(super) async fn configure_stream(
     cx: &StackContext<'_>,
     table: &mut Physical,
-    wanted: Option<&StreamSpecification>,
+    desired: Option<&StreamSpecification>,
 ) -> Result<(), Failure> {
     let view_type = current(cx, &table.id, true)
         .await?
         .map(|stream| stream.view_type());
-    if view_type != wanted.map(|wanted| wanted.stream_view_type.as_str()) {
+    if view_type != desired.map(|desired| desired.stream_view_type.as_str()) {
         for step in [json!({"StreamEnabled": false})]
             .into_iter()
-            .chain(wanted.map(StreamSpecification::input))
+            .chain(desired.map(StreamSpecification::input))
         {
             cx.call(
                 &API,
@@ -72,12 +72,14 @@ pub(super) async fn configure_stream(
 pub(super) async fn configure_destination(
     cx: &StackContext<'_>,
     table: &str,
-    wanted: Option<&KinesisSpecification>,
+    desired: Option<&KinesisSpecification>,
 ) -> Result<(), Failure> {
     let mut active = current(cx, table, false)
         .await?
         .map(|stream| stream.feed.destination);
-    if let Some(arn) = active.take_if(|arn| wanted.is_none_or(|wanted| wanted.stream_arn != *arn)) {
+    if let Some(arn) =
+        active.take_if(|arn| desired.is_none_or(|desired| desired.stream_arn != *arn))
+    {
         cx.call(
             &API,
             "DisableKinesisStreamingDestination",
@@ -85,12 +87,14 @@ pub(super) async fn configure_destination(
         )
         .await?;
     }
-    let Some(wanted) = wanted else { return Ok(()) };
+    let Some(desired) = desired else {
+        return Ok(());
+    };
     let verb = active.map_or("Enable", |_| "Update");
     let input = json!({
         "TableName": table,
-        "StreamArn": wanted.stream_arn,
-        format!("{verb}KinesisStreamingConfiguration"): {"ApproximateCreationDateTimePrecision": wanted.approximate_creation_date_time_precision},
+        "StreamArn": desired.stream_arn,
+        format!("{verb}KinesisStreamingConfiguration"): {"ApproximateCreationDateTimePrecision": desired.approximate_creation_date_time_precision},
     });
     cx.call(&API, &format!("{verb}KinesisStreamingDestination"), input)
         .await

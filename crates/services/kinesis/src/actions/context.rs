@@ -201,7 +201,11 @@ impl Context<'_> {
                 Edit::Row(row) if *row == before.row => return Ok((before.clone(), before)),
                 Edit::Row(row) => self.broker.change_stream(*row).await?,
                 Edit::Reshard(step) => self.broker.reshard(&before, step).await?,
-                Edit::ShardCount(wanted) => self.broker.update_shard_count(&before, wanted).await?,
+                Edit::ShardCount(target_count) => {
+                    self.broker
+                        .update_shard_count(&before, target_count)
+                        .await?
+                }
                 Edit::Delete => self.broker.delete_stream(&before).await?,
             };
             match changed {

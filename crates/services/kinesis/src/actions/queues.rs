@@ -139,7 +139,7 @@ pub(super) async fn list(
         Some(filter) => Some(filtered(cx, filter)?),
         None => None,
     };
-    let wanted = |row: &StreamRow| {
+    let is_listed = |row: &StreamRow| {
         filter.as_ref().is_none_or(|filter| {
             let mut streams = filter.iter();
             streams.any(|(name, created_at)| {
@@ -150,7 +150,7 @@ pub(super) async fn list(
     let max = pages::size(request.max_results, PAGE_MAX);
     let found = cx
         .broker
-        .stream_queues(account, region, after.as_deref(), max + 1, wanted);
+        .stream_queues(account, region, after.as_deref(), max + 1, is_listed);
     let (page, has_more) = pages::cut(found.into_iter(), max);
     let last = page.last().filter(|_| has_more);
     Ok(ListQueuesResponse {

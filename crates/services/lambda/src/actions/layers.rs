@@ -197,8 +197,8 @@ fn retain_compatible(
             .unwrap_or_default();
         runtime
             .as_ref()
-            .is_none_or(|wanted| runtimes.contains(wanted))
-            && architecture.is_none_or(|wanted| architectures.contains(&wanted))
+            .is_none_or(|requested| runtimes.contains(requested))
+            && architecture.is_none_or(|requested| architectures.contains(&requested))
     });
 }
 

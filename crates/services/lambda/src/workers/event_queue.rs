@@ -169,14 +169,14 @@ impl EventQueue {
         key: &ResourceKey,
     ) -> Result<(), RouteError> {
         let queue = self.find(broker, key).ok_or(RouteError::NoSuchQueue)?;
-        let wanted = InternalQueue::attributes();
-        if wanted
+        let desired = InternalQueue::attributes();
+        if desired
             .iter()
             .all(|(name, value)| queue.attributes.get(name) == Some(value))
         {
             return Ok(());
         }
-        let changed = broker.set_queue_attributes(&queue, wanted, None).await?;
+        let changed = broker.set_queue_attributes(&queue, desired, None).await?;
         changed.map(drop).map_err(|_| RouteError::NoSuchQueue)
     }
 

@@ -75,12 +75,12 @@ impl Shard<'_> {
         config: &MappingConfig,
         batch: &Batch,
     ) -> Result<(), Stop> {
-        let wanted = batch
+        let batch_window = batch
             .arrival_ms()
             .and_then(|ms| Window::of(ms, config.mapping.tumbling_secs));
         let open = self.checkpoint.lock().await.progress.window.clone();
-        let is_open = match (&open, &wanted) {
-            (Some(open), Some(wanted)) => open.has_bounds_of(wanted),
+        let is_open = match (&open, &batch_window) {
+            (Some(open), Some(batch_window)) => open.has_bounds_of(batch_window),
             (None, None) => true,
             _ => false,
         };
@@ -90,7 +90,7 @@ impl Shard<'_> {
         if open.is_some() {
             self.end_window(false).await?;
         }
-        self.checkpoint.lock().await.progress.window = wanted;
+        self.checkpoint.lock().await.progress.window = batch_window;
         Ok(())
     }
 

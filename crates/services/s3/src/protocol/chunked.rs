@@ -104,7 +104,7 @@ impl Decoder {
     }
 
     /// Checks that the body is complete, and returns the value of the trailer `trailer_name`.
-    pub(crate) fn finish(self, wanted: &str) -> Result<Option<String>> {
+    pub(crate) fn finish(self, trailer_name: &str) -> Result<Option<String>> {
         if self.state != State::Trailers {
             return Err(malformed());
         }
@@ -115,15 +115,15 @@ impl Decoder {
                 .find(|pair| pair.0.eq_ignore_ascii_case(name))
                 .map(|pair| pair.1.trim())
         };
-        if let (Some(mut verifier), Some(value)) = (self.verifier, trailer(wanted))
+        if let (Some(mut verifier), Some(value)) = (self.verifier, trailer(trailer_name))
             && !verifier.verify_trailers(
-                &format!("{wanted}:{value}\n"),
+                &format!("{trailer_name}:{value}\n"),
                 trailer(TRAILER_SIGNATURE).unwrap_or_default(),
             )
         {
             return Err(AwsError::signature_does_not_match().into());
         }
-        Ok(trailer(wanted).map(str::to_owned))
+        Ok(trailer(trailer_name).map(str::to_owned))
     }
 }
 

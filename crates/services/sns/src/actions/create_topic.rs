@@ -30,7 +30,7 @@ async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<To
         account: cx.caller.account,
         name: request.topic_name()?,
     };
-    encryption::check_wanted(cx, &request.attributes)?;
+    encryption::check_available(cx, &request.attributes)?;
     for _ in 0..CHANGE_ATTEMPTS_MAX {
         cx.broker.catch_up_catalog().await?;
         let found = cx
@@ -51,9 +51,10 @@ async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<To
 }
 
 fn row_of(request: &CreateTopicRequest, arn: &TopicArn) -> Result<TopicRow, SnsError> {
-    let wanted = request.topic_attributes()?;
-    policy::check(wanted.policy()).map_err(|why| SnsError::invalid_because("Attributes", why))?;
-    let mut attributes = wanted.verbatim;
+    let requested = request.topic_attributes()?;
+    policy::check(requested.policy())
+        .map_err(|why| SnsError::invalid_because("Attributes", why))?;
+    let mut attributes = requested.verbatim;
     let policy = request.data_protection_policy.as_ref();
     if let Some(policy) = policy.filter(|policy| !policy.is_empty()) {
         attributes.insert(DATA_PROTECTION.to_owned(), policy.clone());

@@ -16,11 +16,11 @@ fn key_of(attributes: &BTreeMap<String, String>) -> Option<&String> {
 }
 
 /// Rejects attributes that enable encryption if the cluster cannot provide it.
-pub(super) fn check_wanted(
+pub(super) fn check_available(
     cx: &Context<'_>,
-    wanted: &BTreeMap<String, String>,
+    requested: &BTreeMap<String, String>,
 ) -> Result<(), SnsError> {
-    if key_of(wanted).is_none() || cx.host.encryption().may_be_claimed() {
+    if key_of(requested).is_none() || cx.host.encryption().may_be_claimed() {
         return Ok(());
     }
     Err(SnsError::invalid_because(ATTRIBUTE, NO_MASTER_KEY))

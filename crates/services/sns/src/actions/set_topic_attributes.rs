@@ -14,7 +14,7 @@ pub(super) async fn call(
     let changes = request.changes()?;
     policy::check(changes.policy()).map_err(SnsError::invalid_parameter)?;
     cx.change_topic(&request.topic()?, "SetTopicAttributes", |topic, row| {
-        encryption::check_wanted(cx, &changes.verbatim)?;
+        encryption::check_available(cx, &changes.verbatim)?;
         large_messages::check_change(cx.broker, topic, &changes)?;
         let mut attributes = attributes_of(&topic.row).with(&changes).verbatim;
         attributes.extend(row.attributes.remove_entry(DATA_PROTECTION));

@@ -167,8 +167,8 @@ fn response(topic: &Topic, subscribed: &Subscribed, wants_arn: bool) -> Subscrib
 }
 
 /// Rejects a request that differs from the existing subscription. Attributes that the request omits are not compared.
-fn check_same(wanted: &SubscriptionAttributes, row: &SubscriptionRow) -> Result<(), SnsError> {
-    if wanted.differs_from(&SubscriptionAttributes::from_stored(&row.attributes)) {
+fn check_same(requested: &SubscriptionAttributes, row: &SubscriptionRow) -> Result<(), SnsError> {
+    if requested.differs_from(&SubscriptionAttributes::from_stored(&row.attributes)) {
         return Err(SnsError::subscription_has_other_attributes());
     }
     Ok(())

@@ -138,7 +138,7 @@ pub(crate) async fn send_page(
         denied,
     };
     let topic = &page.audience.topic;
-    let wanted = filters::narrowed_page(
+    let selected = filters::narrowed_page(
         &host.expressions,
         &page.audience,
         &attributes,
@@ -146,12 +146,12 @@ pub(crate) async fn send_page(
     )
     .await;
     let mut tally = Tally {
-        filtered_out: page.audience.subscriptions.len() - wanted.subscriptions.len(),
+        filtered_out: page.audience.subscriptions.len() - selected.subscriptions.len(),
         ..Tally::default()
     };
     let (copies, errors) = publisher
         .addressed(
-            &wanted,
+            &selected,
             &attributes_for_publishing(&topic.row),
             &message,
             &mut tally,
@@ -178,7 +178,7 @@ pub(crate) async fn send_page(
             &message,
             &Routing {
                 all: &page.audience,
-                matched: &wanted,
+                matched: &selected,
                 errors: &errors,
                 copies: &copies[0],
             },

@@ -35,7 +35,7 @@ pub(super) async fn create(
         .parse()
         .map_err(|_| SqsError::queue_does_not_exist())?;
     let mut attributes = request.queue_attributes()?;
-    encryption::check_wanted(cx.host, &attributes)?;
+    encryption::check_available(cx.host, &attributes)?;
     policy::check(attributes.policy.as_deref())?;
     redrive::check(cx, &cx.caller.queue_arn(name.clone()), &attributes).await?;
     check_queue_quota(cx, &name)?;
@@ -89,7 +89,7 @@ fn check_queue_quota(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError>
 async fn find_equivalent(
     cx: &Context<'_>,
     name: &QueueName,
-    wanted: &QueueAttributes,
+    requested: &QueueAttributes,
 ) -> Result<Arc<Queue>, Failure> {
     cx.broker.catch_up_catalog().await?;
     let found = cx
@@ -97,7 +97,7 @@ async fn find_equivalent(
         .find_queue(cx.caller.account, &cx.caller.region, name)
         .await?;
     let queue = found.ok_or_else(|| SqsError::queue_name_exists("Attributes"))?;
-    match wanted.difference_from(&attributes_of(&queue)) {
+    match requested.difference_from(&attributes_of(&queue)) {
         Some(attribute) => Err(SqsError::queue_name_exists(attribute).into()),
         None => Ok(queue),
     }

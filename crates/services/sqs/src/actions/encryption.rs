@@ -12,10 +12,10 @@ pub(crate) const TO_SEND: &[KeyOperation] = &[KeyOperation::GenerateDataKey, Key
 pub(crate) const TO_RECEIVE: &[KeyOperation] = &[KeyOperation::Decrypt];
 
 /// Rejects attributes that enable encryption if the cluster cannot provide it.
-pub(super) fn check_wanted(host: &Host, wanted: &QueueAttributes) -> Result<(), SqsError> {
-    let name = if wanted.kms_master_key_id.is_some() {
+pub(super) fn check_available(host: &Host, requested: &QueueAttributes) -> Result<(), SqsError> {
+    let name = if requested.kms_master_key_id.is_some() {
         Name::KmsMasterKeyId
-    } else if wanted.sqs_managed_sse_enabled == Some(true) {
+    } else if requested.sqs_managed_sse_enabled == Some(true) {
         Name::SqsManagedSseEnabled
     } else {
         return Ok(());

@@ -149,7 +149,7 @@ async fn find(
                     || request
                         .messages
                         .iter()
-                        .any(|wanted| wanted.trim().eq_ignore_ascii_case(&id))
+                        .any(|requested| requested.trim().eq_ignore_ascii_case(&id))
                 {
                     found.push(InFlight {
                         id,

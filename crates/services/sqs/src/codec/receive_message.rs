@@ -360,10 +360,10 @@ fn system_attributes(
     if selection.system == 0 {
         return Vec::new();
     }
-    let wanted = Name::ALL
+    let requested = Name::ALL
         .iter()
         .filter(|name| selection.wants_system(**name));
-    wanted
+    requested
         .filter_map(|&name| Some((name, value(name)?)))
         .collect()
 }

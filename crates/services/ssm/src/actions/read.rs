@@ -190,15 +190,15 @@ fn matches(filter: &ParameterStringFilter, row: &ParameterRow) -> bool {
             None => return false,
         },
     };
-    let is_match = |wanted: &String| match (key, option) {
+    let is_match = |pattern: &String| match (key, option) {
         ("Path", _) => {
-            let directory = format!("{}/", wanted.trim_end_matches('/'));
+            let directory = format!("{}/", pattern.trim_end_matches('/'));
             let rest = relative(actual).strip_prefix(relative(&directory));
             rest.is_some_and(|rest| option == Some("Recursive") || !rest.contains('/'))
         }
-        (_, Some("Contains")) => actual.contains(wanted.as_str()),
-        (_, Some("BeginsWith")) => relative(actual).starts_with(relative(wanted)),
-        _ => relative(actual) == relative(wanted),
+        (_, Some("Contains")) => actual.contains(pattern.as_str()),
+        (_, Some("BeginsWith")) => relative(actual).starts_with(relative(pattern)),
+        _ => relative(actual) == relative(pattern),
     };
     filter
         .values

@@ -156,12 +156,12 @@ async fn read(
     let deadline = Instant::now() + REPLICA_LAG_MAX;
     let mut found = Vec::new();
     while from < end {
-        let wanted = usize::try_from(end - from).unwrap_or(usize::MAX);
-        let read = broker.read_shard(entries, from, wanted, PAGE_BYTES_MAX);
+        let count = usize::try_from(end - from).unwrap_or(usize::MAX);
+        let read = broker.read_shard(entries, from, count, PAGE_BYTES_MAX);
         let read = read.await?;
         let records = read.records.iter();
-        let wanted = records.take_while(|record| record.position < end);
-        found.extend(wanted.filter_map(Fragment::read));
+        let in_range = records.take_while(|record| record.position < end);
+        found.extend(in_range.filter_map(Fragment::read));
         if read.next <= from {
             let wait = deadline.saturating_duration_since(Instant::now());
             if wait.is_zero() {

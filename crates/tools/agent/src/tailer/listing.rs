@@ -62,7 +62,7 @@ pub(super) fn list(globs: &[Glob], problem: &mut dyn FnMut(&Path, io::Error)) ->
 /// Files of the same log in the same directory, without the one at `path`. If that is a symbolic link, also those
 /// beside its target.
 pub(super) fn siblings(path: &Path) -> Vec<Found> {
-    let wanted = series::series(name(path));
+    let own_series = series::series(name(path));
     let mut directories = vec![path.parent().unwrap_or(Path::new("/")).to_owned()];
     if let Ok(target) = fs::canonicalize(path)
         && let Some(parent) = target.parent()
@@ -77,7 +77,7 @@ pub(super) fn siblings(path: &Path) -> Vec<Found> {
         };
         for entry in entries.flatten() {
             let sibling = entry.path();
-            let is_of_series = series::series(name(&sibling)) == wanted
+            let is_of_series = series::series(name(&sibling)) == own_series
                 && !series::is_compressed_name(name(&sibling));
             if is_of_series && sibling != path {
                 found.extend(Found::stat(&sibling));

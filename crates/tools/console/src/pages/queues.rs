@@ -12,26 +12,26 @@ use crate::widgets::{button, filter};
 use crate::words;
 
 pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
-    let wanted = view.query.get("q").unwrap_or_default();
+    let name_filter = view.query.get("q").unwrap_or_default();
     let sort = view.query.get("sort").unwrap_or("age");
     let list = inventory::load(view, sort, false).await?;
     let count = list.matched;
     let body = html! {
         div.head {
-            h1 { "Queues " small { (words::count(count as u64)) @if !wanted.is_empty() { " of " (words::count(list.total as u64)) } } }
+            h1 { "Queues " small { (words::count(count as u64)) @if !name_filter.is_empty() { " of " (words::count(list.total as u64)) } } }
             (button(view, &["queues"], "create", "Create queue"))
         }
         (filter(view, &["queues"], "Filter by name", &html! { @if sort != "age" { input type="hidden" name="sort" value=(sort); } }))
         (freshness(view, list.at_ms, list.is_incomplete))
         @if count == 0 {
-            @if wanted.is_empty() {
+            @if name_filter.is_empty() {
                 (empty("There are no queues in this account and region.", &[view.aws(&["sqs", "create-queue", "--queue-name", "orders"])]))
             } @else {
                 (empty("No queues match the filter.", &[]))
             }
         } @else {
-            (table(view, &list.rows, sort, wanted))
-            (pager(view, &["queues"], &[("q", wanted), ("sort", sort)], list.position))
+            (table(view, &list.rows, sort, name_filter))
+            (pager(view, &["queues"], &[("q", name_filter), ("sort", sort)], list.position))
         }
     };
     Ok(Page {
@@ -43,11 +43,11 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
     })
 }
 
-fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, wanted: &str) -> Markup {
+fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, name_filter: &str) -> Markup {
     let by = |name: &str, key: &str| {
         sorted_by(
             name,
-            &view.link(&["queues"], &[("q", wanted), ("sort", key)]),
+            &view.link(&["queues"], &[("q", name_filter), ("sort", key)]),
             sort == key,
         )
     };
@@ -56,7 +56,7 @@ fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, wanted: &str) -> Markup
             table {
                 thead {
                     tr {
-                        th aria-sort=[(sort == "name").then_some("ascending")] { a href=(view.link(&["queues"], &[("q", wanted), ("sort", "name")])) { "Queue" } }
+                        th aria-sort=[(sort == "name").then_some("ascending")] { a href=(view.link(&["queues"], &[("q", name_filter), ("sort", "name")])) { "Queue" } }
                         (by("Oldest message", "age"))
                         (by("Messages available", "waiting"))
                         (by("Growth rate", "growth"))

@@ -191,7 +191,7 @@ fn time(value: &Value) -> Option<u64> {
 
 impl Moving {
     /// `requested` is the column that the user selected for the chart.
-    fn of(rows: Vec<Row>, wanted: Option<&str>) -> Self {
+    fn of(rows: Vec<Row>, requested: Option<&str>) -> Self {
         let mut columns: Vec<String> = Vec::new();
         for name in rows.iter().flat_map(|row| row.fields.keys()) {
             if !columns.contains(name) {
@@ -210,8 +210,8 @@ impl Moving {
         let figures: Vec<String> = columns.iter().filter(is_figure).cloned().collect();
         let is_key = |name: &&String| !times.contains(name) && !figures.contains(name);
         let keys: Vec<&String> = columns.iter().filter(is_key).collect();
-        let wanted = wanted.and_then(|name| figures.iter().find(|figure| *figure == name));
-        let drawn = wanted.or(figures.last()).cloned();
+        let requested = requested.and_then(|name| figures.iter().find(|figure| *figure == name));
+        let drawn = requested.or(figures.last()).cloned();
         // Use the row's first time column, or else its arrival time.
         let at = |row: &Row| times.first().and_then(|name| time(row.fields.get(*name)?));
         let mut latest: BTreeMap<String, (u64, Map<String, Value>)> = BTreeMap::new();

@@ -114,7 +114,7 @@ async fn session(view: &View<'_>, name: &str, from_ms: Option<u64>) -> Result<St
 }
 
 /// The requested playback time: milliseconds since 1970, or the value of a date input.
-fn wanted(view: &View<'_>) -> Option<u64> {
+fn requested_time(view: &View<'_>) -> Option<u64> {
     let written = view.query.get("at").filter(|at| !at.is_empty())?;
     if let Ok(ms) = written.parse() {
         return Some(ms);
@@ -129,26 +129,26 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     let VideoDetails { stream, at_ms } = view
         .fetch::<VideoDetails>("video/show", json!({ "name": name }))
         .await?;
-    let mut wanted = wanted(view);
+    let mut requested = requested_time(view);
     let span = stream.span_ms();
-    let is_silent = wanted.is_none() && !stream.is_live();
+    let is_silent = requested.is_none() && !stream.is_live();
     if let Some((from_ms, to_ms)) = span.filter(|_| is_silent) {
-        wanted = Some(to_ms.saturating_sub(CLIP_MS).max(from_ms));
+        requested = Some(to_ms.saturating_sub(CLIP_MS).max(from_ms));
     }
-    let session = session(view, name, wanted).await;
+    let session = session(view, name, requested).await;
     let body = html! {
         h1 { (name) " " small { "video stream, " (now(&stream, at_ms)) ", retention " (stream.retention_hours) " h" } }
         @match &session {
             Ok(session) => {
                 @if is_silent { p.soft { "The stream is not live. Showing the end of the recording." } }
-                (player(session, wanted))
+                (player(session, requested))
             }
             Err(error) if error.status == 404 => {
                 p.refused { @if span.is_some() { "No video was recorded at that time. Use the timeline below to choose another time." } @else { "No video has been received yet." } }
             }
             Err(error) => { (section_error("The video", error)) }
         }
-        @if let Some(span) = span { (time_line(view, name, span, wanted)) }
+        @if let Some(span) = span { (time_line(view, name, span, requested)) }
     };
     Ok(Page {
         title: name.to_owned(),
@@ -164,15 +164,15 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     })
 }
 
-fn player(session: &str, wanted: Option<u64>) -> Markup {
+fn player(session: &str, requested: Option<u64>) -> Markup {
     html! {
         div.screen {
-            video data-session=(session) data-at=[wanted] data-live[wanted.is_none()] controls muted autoplay playsinline {}
+            video data-session=(session) data-at=[requested] data-live[requested.is_none()] controls muted autoplay playsinline {}
             p data-said role="status" { "Video playback requires JavaScript." }
         }
         div.actions {
             span { "Playback time: " time data-clock { "…" } }
-            a.button data-clip=(CLIP_MS) href=(clip(session, wanted.unwrap_or_default())) download { "Download 1-minute clip" }
+            a.button data-clip=(CLIP_MS) href=(clip(session, requested.unwrap_or_default())) download { "Download 1-minute clip" }
         }
         script type="module" src=(PLAYER.address()) {}
     }
@@ -189,9 +189,9 @@ fn time_line(
     view: &View<'_>,
     name: &str,
     (from_ms, to_ms): (u64, u64),
-    wanted: Option<u64>,
+    requested: Option<u64>,
 ) -> Markup {
-    let at_ms = wanted.unwrap_or(to_ms).clamp(from_ms, to_ms);
+    let at_ms = requested.unwrap_or(to_ms).clamp(from_ms, to_ms);
     let field = |ms: u64| {
         let time = words::iso(ms);
         time.trim_end_matches('Z').to_owned()
@@ -208,7 +208,7 @@ fn time_line(
             (scope_members(view))
             label { span { "Go to time (UTC)" } input type="datetime-local" name="at" step="1" value=(field(at_ms)) required; }
             button { "Go" }
-            @if wanted.is_some() { a.button href=(path) { "Live" } }
+            @if requested.is_some() { a.button href=(path) { "Live" } }
         }
     }
 }

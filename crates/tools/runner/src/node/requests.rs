@@ -172,10 +172,10 @@ impl Line {
         timeout_secs: Option<u32>,
         memory_mb: Option<u32>,
     ) -> Result<Known, Error> {
-        let mut wanted = serde_json::Map::new();
-        wanted.extend(timeout_secs.map(|secs| ("timeout_secs".to_owned(), secs.into())));
-        wanted.extend(memory_mb.map(|mb| ("memory_mb".to_owned(), mb.into())));
-        self.put(served, wanted.into()).await
+        let mut settings = serde_json::Map::new();
+        settings.extend(timeout_secs.map(|secs| ("timeout_secs".to_owned(), secs.into())));
+        settings.extend(memory_mb.map(|mb| ("memory_mb".to_owned(), mb.into())));
+        self.put(served, settings.into()).await
     }
 
     /// Fetches the current settings of a version.
@@ -187,10 +187,10 @@ impl Line {
         self.put(served, json!({ "config_of": version })).await
     }
 
-    async fn put(&mut self, served: &Served, wanted: serde_json::Value) -> Result<Known, Error> {
+    async fn put(&mut self, served: &Served, settings: serde_json::Value) -> Result<Known, Error> {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, JSON)]);
-        let wanted = wanted.to_string();
-        let call = served.call(Method::PUT, "", headers, wanted.into());
+        let settings = settings.to_string();
+        let call = served.call(Method::PUT, "", headers, settings.into());
         self.persist(&call).await?.json()
     }
 

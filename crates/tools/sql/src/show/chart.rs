@@ -159,9 +159,9 @@ impl Chart {
             };
             let _ = write!(out, "{label:>width$} ", width = margin - 1);
             let mut colour = 0;
-            for (dots, wanted) in line {
-                if *wanted != colour && *dots != 0 {
-                    colour = *wanted;
+            for (dots, requested) in line {
+                if *requested != colour && *dots != 0 {
+                    colour = *requested;
                     let _ = write!(out, "\x1b[{colour}m");
                 }
                 out.push(char::from_u32(0x2800 + u32::from(*dots)).unwrap_or(' '));

@@ -36,10 +36,10 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
         assert_eq!((again.row, again.existed), (made, true));
     }
     for (n, queue) in queues.iter().enumerate() {
-        let wanted = expected(queue, n as u64..count as u64);
-        let mut got = receive_all(&brokers[n % 3], queue, wanted.len()).await;
+        let expected_bodies = expected(queue, n as u64..count as u64);
+        let mut got = receive_all(&brokers[n % 3], queue, expected_bodies.len()).await;
         got.sort();
-        let mut sorted = wanted;
+        let mut sorted = expected_bodies;
         sorted.sort();
         assert_eq!(got, sorted, "{}", queue.name);
     }
@@ -112,9 +112,9 @@ async fn messages_arrive_exactly_once_despite_leader_crash() {
         let got = receive_all(&broker, queue, count).await;
         let mut sorted = got.clone();
         sorted.sort();
-        let mut wanted = expected(queue, 0..count as u64);
-        wanted.sort();
-        assert_eq!(sorted, wanted, "{}", queue.name);
+        let mut expected_bodies = expected(queue, 0..count as u64);
+        expected_bodies.sort();
+        assert_eq!(sorted, expected_bodies, "{}", queue.name);
         if queue.settings.fifo {
             assert_in_order(&got);
         }

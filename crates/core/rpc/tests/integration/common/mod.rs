@@ -71,9 +71,9 @@ impl Handler {
 /// Waits until a watched value satisfies a condition.
 pub(crate) async fn until<T: Clone + std::fmt::Debug>(
     mut watch: watch::Receiver<T>,
-    wanted: impl FnMut(&T) -> bool,
+    expected: impl FnMut(&T) -> bool,
 ) {
-    let found = tokio::time::timeout(PATIENCE, watch.wait_for(wanted)).await;
+    let found = tokio::time::timeout(PATIENCE, watch.wait_for(expected)).await;
     let found = found.is_ok_and(|found| found.is_ok());
     if !found {
         let last = watch.borrow().clone();
@@ -255,8 +255,8 @@ pub(crate) fn peers() -> Peers {
     Peers::new(me, PeerOptions::default())
 }
 
-pub(crate) async fn until_state(peer: &levada_rpc::Peer, wanted: PeerState) {
-    until(peer.state(), |state| *state == wanted).await;
+pub(crate) async fn until_state(peer: &levada_rpc::Peer, expected: PeerState) {
+    until(peer.state(), |state| *state == expected).await;
 }
 
 /// A TCP proxy between a caller and a server. While it is paused no bytes pass, and the connections stay open.

@@ -175,12 +175,12 @@ mod tests {
                 intervals.collect(number, &mut found);
                 let mut found = found.postings;
                 found.sort_unstable();
-                let wanted: Vec<Posting> = stored
+                let expected: Vec<Posting> = stored
                     .iter()
                     .filter(|(low, high, _)| *low <= number && number <= *high)
                     .map(|(_, _, posting)| *posting)
                     .collect();
-                prop_assert_eq!(found, wanted);
+                prop_assert_eq!(found, expected);
             }
             for (low, high, posting) in stored {
                 intervals.remove(low, high, posting);

@@ -52,16 +52,16 @@ proptest! {
         let (index, left) = index(&policies);
         for (attributes, values) in &messages {
             let attributes = borrowed(attributes);
-            let mut wanted = Vec::new();
+            let mut expected = Vec::new();
             for (number, text, policy) in &policies {
                 let passes = plain::attributes_pass(text, values);
                 prop_assert_eq!(policy.matches_attributes(&attributes, &Budget::unlimited()), passes, "{}", text);
                 if passes && left.contains(number) {
-                    wanted.push(*number);
+                    expected.push(*number);
                 }
             }
             let found: Vec<u32> = index.matching_attributes(&attributes, &Budget::unlimited()).into_iter().copied().collect();
-            prop_assert_eq!(found, wanted);
+            prop_assert_eq!(found, expected);
         }
     }
 
@@ -74,16 +74,16 @@ proptest! {
         let (index, left) = index(&policies);
         for body in &bodies {
             let text = body.to_string();
-            let mut wanted = Vec::new();
+            let mut expected = Vec::new();
             for (number, policy_text, policy) in &policies {
                 let passes = plain::body_passes(policy_text, body);
                 prop_assert_eq!(policy.matches_body(&text, &Budget::unlimited()), passes, "{} {}", policy_text, text);
                 if passes && left.contains(number) {
-                    wanted.push(*number);
+                    expected.push(*number);
                 }
             }
             let found: Vec<u32> = index.matching_body(&text, &Budget::unlimited()).into_iter().copied().collect();
-            prop_assert_eq!(found, wanted);
+            prop_assert_eq!(found, expected);
         }
     }
 }

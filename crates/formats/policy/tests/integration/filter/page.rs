@@ -47,12 +47,16 @@ fn documented_delivery_examples_hold() {
             "body" => FilterScope::MessageBody,
             other => panic!("{other} is not a scope"),
         };
-        let wanted = match delivered.as_str() {
+        let expected = match delivered.as_str() {
             "yes" => true,
             "no" => false,
             other => panic!("{other} is neither yes nor no"),
         };
-        assert_eq!(passes(policy, scope, message), wanted, "{policy} {message}");
+        assert_eq!(
+            passes(policy, scope, message),
+            expected,
+            "{policy} {message}"
+        );
     }
 }
 

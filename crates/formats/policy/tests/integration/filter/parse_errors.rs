@@ -19,16 +19,19 @@ fn rejection_message(policy: &str, scope: FilterScope) -> String {
 /// Each case is a policy as AWS quotes it, the message and the column.
 fn check(cases: &[(&str, &str, u32)]) {
     for (policy, message, column) in cases {
-        let wanted = format!(
+        let expected = format!(
             "FilterPolicy: {message}\n at [Source: (String)\"{policy}\"; line: 1, column: {column}]"
         );
         assert_eq!(
             rejection_message(policy, FilterScope::MessageAttributes),
-            wanted
+            expected
         );
         // Extra whitespace does not change the error, because AWS quotes the re-serialized policy.
         let spaced = policy.replace(':', " : ").replace(',', ",\n  ");
-        assert_eq!(rejection_message(&spaced, FilterScope::MessageBody), wanted);
+        assert_eq!(
+            rejection_message(&spaced, FilterScope::MessageBody),
+            expected
+        );
     }
 }
 
@@ -303,8 +306,11 @@ fn invalid_pattern_operands_return_errors_without_position() {
             "FilterPolicy: Invalid escape character at pos 2",
         ),
     ];
-    for (policy, wanted) in cases {
-        assert_eq!(rejection_message(policy, FilterScope::MessageBody), wanted);
+    for (policy, expected) in cases {
+        assert_eq!(
+            rejection_message(policy, FilterScope::MessageBody),
+            expected
+        );
     }
 }
 
@@ -387,8 +393,8 @@ fn policies_over_the_limits_are_rejected() {
             "FilterPolicy: Filter policy is larger than 262144 bytes",
         ),
     ];
-    for (policy, scope, wanted) in cases {
-        assert_eq!(rejection_message(&policy, scope), wanted);
+    for (policy, scope, expected) in cases {
+        assert_eq!(rejection_message(&policy, scope), expected);
     }
 }
 
@@ -454,8 +460,8 @@ fn unknown_scope_is_rejected() {
     let told = "RandomValue"
         .parse::<FilterScope>()
         .map_err(|error| error.to_string());
-    let wanted = "FilterPolicyScope: Invalid value [RandomValue]. Please use either MessageBody or MessageAttributes";
-    assert_eq!(told, Err(wanted.to_owned()));
+    let expected = "FilterPolicyScope: Invalid value [RandomValue]. Please use either MessageBody or MessageAttributes";
+    assert_eq!(told, Err(expected.to_owned()));
     for scope in [FilterScope::MessageAttributes, FilterScope::MessageBody] {
         assert_eq!(scope.as_str().parse(), Ok(scope));
     }

@@ -157,10 +157,10 @@ fn patterns_filter_lambda_event_records() {
         // An object is not a leaf value.
         (r#"{"body": ["BBBB"]}"#, false),
     ];
-    for (text, wanted) in cases {
+    for (text, expected) in cases {
         assert_eq!(
             parsed(text).matches(&record, &Budget::unlimited()),
-            wanted,
+            expected,
             "{text}"
         );
     }
@@ -195,9 +195,9 @@ fn parse_errors_report_reason_and_position() {
         ("null", "Filter is not an object", 5),
     ];
     for (text, message, column) in cases {
-        let wanted =
+        let expected =
             format!("{message}\n at [Source: (String)\"{text}\"; line: 1, column: {column}]");
-        assert_eq!(rejection_message(text), wanted);
+        assert_eq!(rejection_message(text), expected);
     }
     // The position refers to the original text, not to its compact form.
     let lines = rejection_message("{\n  \"a\": [\n    {\"numeric\": [\">\", 6e9]}]}");
@@ -289,8 +289,8 @@ proptest! {
     ) {
         if let Ok(parsed) = Pattern::parse(&pattern.to_string()) {
             for event in &events {
-                let wanted = plain::body_passes(&pattern, event);
-                prop_assert_eq!(parsed.matches(event, &Budget::unlimited()), wanted, "{} {}", pattern, event);
+                let expected = plain::body_passes(&pattern, event);
+                prop_assert_eq!(parsed.matches(event, &Budget::unlimited()), expected, "{} {}", pattern, event);
             }
         }
     }

@@ -10,7 +10,7 @@ use crate::iam::support::{check, outcome};
 /// missing key.
 fn on(
     operator: &str,
-    wanted: Value,
+    operands: Value,
     holding: &[Value],
     others: &[Value],
 ) -> (Value, Vec<Value>, Vec<Value>) {
@@ -19,7 +19,7 @@ fn on(
         value => json!({"context": {"the:Key": value}}),
     };
     (
-        json!({"Condition": {operator: {"The:key": wanted}}}),
+        json!({"Condition": {operator: {"The:key": operands}}}),
         holding.iter().map(request).collect(),
         others.iter().map(request).collect(),
     )
@@ -194,7 +194,7 @@ fn conditions_can_test_the_request_time() {
         resource: crate::iam::support::QUEUE,
         context: &context,
     };
-    for (condition, wanted) in [
+    for (condition, expected) in [
         (
             json!({"DateEquals": {"aws:CurrentTime": "2026-11-28T12:00:00Z"}}),
             Outcome::Allow,
@@ -210,7 +210,7 @@ fn conditions_can_test_the_request_time() {
     ] {
         let text = crate::iam::support::policy_of(&json!({"Condition": condition}));
         let policy = Policy::parse(&text).expect("a policy");
-        assert_eq!(policy.evaluate(&request).outcome, wanted, "{text}");
+        assert_eq!(policy.evaluate(&request).outcome, expected, "{text}");
     }
 }
 

@@ -21,16 +21,20 @@ fn documented_policy_examples_give_the_documented_decisions() {
         .collect();
     assert!(rows.len() > 15, "{} rows were found", rows.len());
     for row in rows {
-        let [statement, request, wanted] = row[..] else {
+        let [statement, request, expected] = row[..] else {
             panic!("{row:?} has the wrong number of columns");
         };
         let json = |text: &str| -> Value { serde_json::from_str(text).expect(text) };
-        let wanted = match wanted {
+        let expected = match expected {
             "allowed" => Outcome::Allow,
             "denied" => Outcome::Deny,
             "no match" => Outcome::NoMatch,
             other => panic!("{other} is not an outcome"),
         };
-        assert_eq!(outcome(&json(statement), &json(request)), wanted, "{row:?}");
+        assert_eq!(
+            outcome(&json(statement), &json(request)),
+            expected,
+            "{row:?}"
+        );
     }
 }

@@ -118,16 +118,16 @@ proptest! {
             .iter()
             .map(|one| decided(&document(std::slice::from_ref(one)), &request).outcome)
             .collect();
-        let wanted = if alone.contains(&Outcome::Deny) {
+        let expected = if alone.contains(&Outcome::Deny) {
             Outcome::Deny
         } else if alone.contains(&Outcome::Allow) {
             Outcome::Allow
         } else {
             Outcome::NoMatch
         };
-        prop_assert_eq!(decided(&document(&statements), &request).outcome, wanted);
+        prop_assert_eq!(decided(&document(&statements), &request).outcome, expected);
         let reversed: Vec<Value> = statements.into_iter().rev().collect();
-        prop_assert_eq!(decided(&document(&reversed), &request).outcome, wanted);
+        prop_assert_eq!(decided(&document(&reversed), &request).outcome, expected);
     }
 
     /// Exactly one of an element and its negation applies.
@@ -153,7 +153,7 @@ proptest! {
 
     #[test]
     fn negated_operator_gives_the_opposite_result(
-        wanted in prop::collection::vec("[abA*?.0-9/]{0,4}", 1..4),
+        expected in prop::collection::vec("[abA*?.0-9/]{0,4}", 1..4),
         value in "[abA*?.0-9/]{0,4}",
     ) {
         let request = json!({"context": {"k": value}});
@@ -165,9 +165,9 @@ proptest! {
             ("ForAnyValue:StringLike", "ForAllValues:StringNotLike"),
             ("ForAllValues:StringLike", "ForAnyValue:StringNotLike"),
         ] {
-            let this = outcome(&json!({"Condition": {operator: {"k": wanted}}}), &request);
-            let that = outcome(&json!({"Condition": {opposite: {"k": wanted}}}), &request);
-            prop_assert_ne!(this, that, "{} {:?} {}", operator, wanted, value);
+            let this = outcome(&json!({"Condition": {operator: {"k": expected}}}), &request);
+            let that = outcome(&json!({"Condition": {opposite: {"k": expected}}}), &request);
+            prop_assert_ne!(this, that, "{} {:?} {}", operator, expected, value);
         }
     }
 

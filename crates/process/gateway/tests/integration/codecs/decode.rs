@@ -191,8 +191,8 @@ fn accept_header_selects_a_json_response() {
         let xml = "Action=ListQueues&ContentType=XML";
         assert_eq!(taken(&headers, xml).0, Query, "{accept}");
     }
-    for wanted in ["JSON", "json"] {
-        let body = format!("Action=ListTopics&ContentType={wanted}&Version=2010-03-31");
+    for requested in ["JSON", "json"] {
+        let body = format!("Action=ListTopics&ContentType={requested}&Version=2010-03-31");
         assert_eq!(form("/", body).protocol, QueryJson);
     }
 }

@@ -131,7 +131,7 @@ async fn talk<S: AsyncRead + AsyncWrite + Unpin>(
                 let proof = BASE64_STANDARD.decode(proof).unwrap();
                 match manner
                     .wants
-                    .is_some_and(|wanted| wanted.as_bytes() == proof)
+                    .is_some_and(|expected| expected.as_bytes() == proof)
                 {
                     true => "235 welcome".to_owned(),
                     false => "535 wrong".to_owned(),

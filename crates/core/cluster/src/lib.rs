@@ -53,7 +53,7 @@ pub use links::watch_members;
 pub use local_replicas::{reconcile_replicas, start_replica_tasks};
 pub use membership::see_changes_through;
 pub use operations::{OperationError, Operator};
-pub use removal::{empty_directory, farewell, handle_membership_status, watch_standing};
+pub use removal::{empty_directory, farewell, handle_membership_status, watch_for_removal};
 pub use report::{ClusterReport, NodeReport, PartitionReport};
 pub use start_error::StartError;
 pub use stored_membership::{Fenced, Membership};

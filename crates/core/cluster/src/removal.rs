@@ -66,12 +66,15 @@ pub fn handle_membership_status(
     router: Option<&Router>,
     body: Bytes,
 ) -> Result<Bytes, RemoteError> {
-    let request = proto::StandingRequest::decode(body).map_err(malformed)?;
-    let reply = router.map(|router| standing_of(router, &request));
+    let request = proto::MembershipStatusRequest::decode(body).map_err(malformed)?;
+    let reply = router.map(|router| membership_status(router, &request));
     Ok(reply.unwrap_or_default().encode_to_vec().into())
 }
 
-fn standing_of(router: &Router, request: &proto::StandingRequest) -> proto::StandingReply {
+fn membership_status(
+    router: &Router,
+    request: &proto::MembershipStatusRequest,
+) -> proto::MembershipStatusReply {
     let cluster = router.members().cluster();
     let left = router.catalog().read(|catalog| {
         let former = catalog.former_member(NodeId(request.node));
@@ -82,7 +85,7 @@ fn standing_of(router: &Router, request: &proto::StandingRequest) -> proto::Stan
     let is_out =
         catalog.settled && !catalog.voters.contains(&who) && !catalog.learners.contains(&who);
     let left = left.filter(|_| request.cluster == cluster && is_out);
-    proto::StandingReply {
+    proto::MembershipStatusReply {
         cluster,
         removed: left.is_some(),
         removed_at: left.unwrap_or(0),
@@ -90,7 +93,11 @@ fn standing_of(router: &Router, request: &proto::StandingRequest) -> proto::Stan
 }
 
 /// Waits until this node is removed from the cluster, then stores that fact and cancels `State::removal_stored`.
-pub async fn watch_standing(cluster: Cluster, bootstrap: Arc<Bootstrap>, configured: Vec<String>) {
+pub async fn watch_for_removal(
+    cluster: Cluster,
+    bootstrap: Arc<Bootstrap>,
+    configured: Vec<String>,
+) {
     let (router, state) = (&cluster.router, &cluster.state);
     let at = poll_until_removed(&cluster, &configured).await;
     state.removed.send_replace(Some(at));
@@ -146,16 +153,25 @@ async fn poll_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
     }
 }
 
-async fn query_membership_status(router: &Router, address: &str) -> Option<proto::StandingReply> {
-    let request = proto::StandingRequest {
+async fn query_membership_status(
+    router: &Router,
+    address: &str,
+) -> Option<proto::MembershipStatusReply> {
+    let request = proto::MembershipStatusRequest {
         node: router.node().0,
         cluster: router.members().cluster(),
     };
     let body = request.encode_to_vec().into();
     let peer = router.members().peers().get(address);
     let reply = peer
-        .call(Class::Request, method::STANDING, 0, body, RPC_TIMEOUT)
+        .call(
+            Class::Request,
+            method::MEMBERSHIP_STATUS,
+            0,
+            body,
+            RPC_TIMEOUT,
+        )
         .await
         .ok()?;
-    proto::StandingReply::decode(reply).ok()
+    proto::MembershipStatusReply::decode(reply).ok()
 }

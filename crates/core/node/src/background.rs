@@ -11,7 +11,7 @@ use levada_broker::{
 use levada_cluster::{
     Cluster, Membership, Own, balance_leaders, compare_clocks, reconcile_replicas,
     see_changes_through, settle, start_replica_tasks, store_timelines, upgrade_formats, watch_disk,
-    watch_members, watch_standing,
+    watch_for_removal, watch_members,
 };
 use levada_replica::{Blocking, Group};
 use levada_router::{
@@ -95,7 +95,7 @@ pub(crate) fn start(
     router.supervise("topics", &broker, run_topic_reconciler);
     let configured = options.members.clone();
     router.supervise("removal", &member, move |(cluster, bootstrap, _)| {
-        watch_standing(cluster, bootstrap, configured.clone())
+        watch_for_removal(cluster, bootstrap, configured.clone())
     });
     let (dir, space) = (options.data_dir.clone(), environment.space.clone());
     router.supervise("disk-space", &router, move |router| {

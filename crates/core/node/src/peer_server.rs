@@ -53,14 +53,14 @@ impl PeerHandler for Handler {
     ) -> BoxFuture<'static, Result<Bytes, RemoteError>> {
         if matches!(
             method,
-            method::HELLO | method::ADOPT | method::JOIN | method::STANDING
+            method::HELLO | method::ADOPT | method::JOIN | method::MEMBERSHIP_STATUS
         ) {
             let (bootstrap, router) = (self.bootstrap.clone(), self.router.get().cloned());
             return async move {
                 match method {
                     method::HELLO => bootstrap.handle_hello(),
                     method::ADOPT => bootstrap.handle_adopt(body),
-                    method::STANDING => handle_membership_status(router.as_ref(), body),
+                    method::MEMBERSHIP_STATUS => handle_membership_status(router.as_ref(), body),
                     _ => handle_join(&bootstrap, router.as_ref(), body).await,
                 }
             }

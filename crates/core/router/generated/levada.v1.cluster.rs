@@ -374,14 +374,14 @@ pub struct HandOverReply {
 }
 /// Sent to any member by a node that finds no leader, to check whether the node is still a member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StandingRequest {
+pub struct MembershipStatusRequest {
     #[prost(uint64, tag = "1")]
     pub node: u64,
     #[prost(uint64, tag = "2")]
     pub cluster: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StandingReply {
+pub struct MembershipStatusReply {
     #[prost(uint64, tag = "1")]
     pub cluster: u64,
     #[prost(bool, tag = "2")]

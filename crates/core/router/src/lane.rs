@@ -228,7 +228,7 @@ async fn run(
                 }
                 for mut jobs in split(batch) {
                     if !jobs.first().is_some_and(Job::can_expire) {
-                        append_standing_claims(&proposer, &mut jobs);
+                        append_pending_receives(&proposer, &mut jobs);
                     }
                     in_flight.push(propose(proposer.clone(), resolver.clone(), jobs, &mut numbers));
                 }
@@ -281,7 +281,7 @@ fn split(mut jobs: Vec<Job>) -> Vec<Vec<Job>> {
 }
 
 /// Appends the claims of long polls that wait for the messages that `jobs` send.
-fn append_standing_claims(proposer: &Proposer, jobs: &mut Vec<Job>) {
+fn append_pending_receives(proposer: &Proposer, jobs: &mut Vec<Job>) {
     let mut sent = BTreeMap::new();
     for (queue, messages) in jobs.iter().filter_map(|job| job.command.sends()) {
         *sent.entry(queue).or_insert(0) += messages;
@@ -293,7 +293,9 @@ fn append_standing_claims(proposer: &Proposer, jobs: &mut Vec<Job>) {
     let partition = proposer.location.partition();
     let mut capacity = PROPOSAL_CLAIMS_MAX.saturating_sub(claims_in(jobs));
     for (queue, messages) in sent {
-        let offers = proposer.standing.take(queue, partition, messages, capacity);
+        let offers = proposer
+            .pending_receives
+            .take(queue, partition, messages, capacity);
         capacity -= offers.len();
         jobs.extend(offers.into_iter().map(|offer| Job {
             command: offer.command,

@@ -22,7 +22,7 @@ pub const REPORT: u32 = 71;
 /// Transfers a partition's leadership to another node.
 pub const HAND_OVER: u32 = 72;
 /// Returns whether a node is still a member.
-pub const STANDING: u32 = 73;
+pub const MEMBERSHIP_STATUS: u32 = 73;
 /// A long poll for the partitions that a member leads.
 pub const LEADERSHIP: u32 = 74;
 /// Returns whether the caller may delete its replica of a partition.

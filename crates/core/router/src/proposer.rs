@@ -16,9 +16,9 @@ use crate::RouteError;
 use crate::location::Location;
 use crate::members::Members;
 use crate::method;
+use crate::pending_receives::PendingReceives;
 use crate::proto;
 use crate::records::Records;
-use crate::standing::StandingClaims;
 
 /// Timeout of one attempt, after which the leader is looked up and the same proposal is sent again. A frozen leader is
 /// replaced in less time. A busy leader still has the first attempt, and deduplicates the retry.
@@ -42,7 +42,7 @@ pub(crate) struct Proposer {
     pub(crate) location: Arc<Location>,
     pub(crate) members: Arc<Members>,
     pub(crate) records: Arc<Records>,
-    pub(crate) standing: Arc<StandingClaims>,
+    pub(crate) pending_receives: Arc<PendingReceives>,
 }
 
 /// An encoded proposal, with the metadata that its leader needs without decoding it.

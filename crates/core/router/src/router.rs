@@ -25,10 +25,10 @@ use crate::loads::Loads;
 use crate::location::Location;
 use crate::members::Members;
 use crate::partition::Route;
+use crate::pending_receives::PendingReceives;
 use crate::proposer::Proposer;
 use crate::records::Records;
 use crate::resolver::Resolver;
-use crate::standing::StandingClaims;
 use crate::waiters::Waiters;
 use crate::{ReplicaTask, RouteError, Supervisor};
 
@@ -76,7 +76,7 @@ pub(crate) struct Shared {
     replicas: Arc<Replicas>,
     records: Arc<Records>,
     waiters: Waiters,
-    standing: Arc<StandingClaims>,
+    pending_receives: Arc<PendingReceives>,
     catalog: LocalCatalog,
     /// The route to every partition, whether or not it has a local replica. Entries are never removed.
     partitions: RwLock<BTreeMap<PartitionId, Arc<Route>>>,
@@ -112,7 +112,7 @@ impl Router {
             replicas: components.replicas,
             records: components.records,
             waiters: Waiters::default(),
-            standing: Arc::default(),
+            pending_receives: Arc::default(),
             catalog: LocalCatalog::new(components.catalog),
             partitions: RwLock::default(),
             loads: Loads::default(),
@@ -168,8 +168,8 @@ impl Router {
 
     /// The receives of waiting long polls, which can share a log entry with this node's sends.
     #[inline]
-    pub fn standing_claims(&self) -> &StandingClaims {
-        &self.shared.standing
+    pub fn pending_receives(&self) -> &PendingReceives {
+        &self.shared.pending_receives
     }
 
     /// This node's replica of the catalog.
@@ -226,7 +226,7 @@ impl Router {
             location: Arc::new(Location::new(partition, self.replicas().group(partition))),
             members: self.shared.members.clone(),
             records: self.shared.records.clone(),
-            standing: self.shared.standing.clone(),
+            pending_receives: self.shared.pending_receives.clone(),
         };
         let partitions = &self.shared.partitions;
         let mut routes = partitions.write().unwrap_or_else(|e| e.into_inner());

@@ -11,7 +11,7 @@ use crate::client::{Call, CallResponse, Client, Endpoint, Version};
 use crate::guard::Origin;
 use crate::limits::{DETAIL_BYTES_MAX, FUNCTION_RESPONSE_BYTES_MAX, FUNCTION_TIME_MAX};
 use crate::report::Report;
-use crate::sockets::{Standing, on_behalf_of};
+use crate::sockets::{EndpointHealth, on_behalf_of};
 
 /// The error for a function that neither the cluster nor an external endpoint can run.
 pub const NO_FUNCTION_HERE: &str = "the function does not exist in this cluster, and no external Lambda endpoint is configured: start it with `levada functions run`, or set [delivery.lambda]";
@@ -28,11 +28,11 @@ pub struct Invocation {
 impl Invocation {
     /// Invokes the function once, asynchronously.
     #[boxed]
-    pub async fn send(&self, client: &Client, base: &Endpoint, standing: Standing) -> Report {
+    pub async fn send(&self, client: &Client, base: &Endpoint, health: EndpointHealth) -> Report {
         let Some(endpoint) = address(&self.function_arn, base) else {
             return Report::never(None, NO_FUNCTION);
         };
-        let called = client.call(self.request(&endpoint, "Event", standing));
+        let called = client.call(self.request(&endpoint, "Event", health));
         on_behalf_of(self.account(), called)
             .await
             .map_or_else(Report::from, report)
@@ -45,7 +45,7 @@ impl Invocation {
     #[boxed]
     pub async fn invoke_sync(&self, client: &Client, base: &Endpoint) -> Result<Bytes, String> {
         let endpoint = address(&self.function_arn, base).ok_or(NO_FUNCTION)?;
-        let request = self.request(&endpoint, "RequestResponse", Standing::Healthy);
+        let request = self.request(&endpoint, "RequestResponse", EndpointHealth::Healthy);
         let called = client.call_within(request, FUNCTION_TIME_MAX, FUNCTION_RESPONSE_BYTES_MAX);
         let response = on_behalf_of(self.account(), called)
             .await
@@ -70,7 +70,7 @@ impl Invocation {
         &self,
         endpoint: &'a Endpoint,
         kind: &'static str,
-        standing: Standing,
+        health: EndpointHealth,
     ) -> Call<'a> {
         let mut headers = HeaderMap::new();
         headers.insert(
@@ -81,7 +81,7 @@ impl Invocation {
         Call {
             endpoint,
             origin: Origin::Operator,
-            standing,
+            health,
             version: Version::Http1,
             party: None,
             method: Method::POST,

@@ -29,7 +29,7 @@ pub use self::guard::{Allowed, Guard, GuardSettings, NoAddress, NotAllowed, Orig
 pub use self::lambda::{Invocation, NO_FUNCTION_HERE};
 pub use self::post::HttpPost;
 pub use self::report::{Fate, Report, Verdict};
-pub use self::sockets::{NoSocket, Permit, Sockets, Standing, on_behalf_of};
+pub use self::sockets::{EndpointHealth, NoSocket, Permit, Sockets, on_behalf_of};
 
 /// The outbound connections that a node's services share.
 #[derive(Clone, Debug)]

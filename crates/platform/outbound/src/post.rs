@@ -8,7 +8,7 @@ use crate::client::{Call, CallError, CallResponse, Client, Endpoint, Version};
 use crate::guard::Origin;
 use crate::http_auth;
 use crate::report::Report;
-use crate::sockets::Standing;
+use crate::sockets::EndpointHealth;
 
 /// A POST request without its body.
 #[derive(Clone, Debug)]
@@ -18,7 +18,7 @@ pub struct HttpPost {
     /// The request headers.
     pub headers: HeaderMap,
     /// Whether the endpoint has been failing, which limits its share of the sockets.
-    pub standing: Standing,
+    pub health: EndpointHealth,
 }
 
 impl HttpPost {
@@ -34,12 +34,12 @@ impl HttpPost {
         let Self {
             ref endpoint,
             headers,
-            standing,
+            health,
         } = self;
         let mut call = Call {
             endpoint,
             origin: Origin::User,
-            standing,
+            health,
             version: Version::Http1,
             party: None,
             method: Method::POST,

@@ -23,7 +23,7 @@ pub fn on_behalf_of<F: Future>(account: AccountId, work: F) -> impl Future<Outpu
 
 /// The health of an endpoint, based on recent attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Standing {
+pub enum EndpointHealth {
     /// The endpoint responds, or has not been tried yet.
     #[default]
     Healthy,
@@ -64,12 +64,12 @@ impl Sockets {
     /// Waits for a socket to a host. The scarcest permits are acquired first, so that a waiting attempt holds none that
     /// others could use.
     #[boxed]
-    pub async fn acquire(&self, host: &str, standing: Standing) -> Result<Permit, NoSocket> {
+    pub async fn acquire(&self, host: &str, health: EndpointHealth) -> Result<Permit, NoSocket> {
         let account = ACCOUNT.try_with(|account| *account).ok();
         let acquired = tokio::time::timeout(SOCKET_WAIT_MAX, async {
-            let failing = match standing {
-                Standing::Healthy => None,
-                Standing::Failing => Some(self.failing.acquire(account, 1).await),
+            let failing = match health {
+                EndpointHealth::Healthy => None,
+                EndpointHealth::Failing => Some(self.failing.acquire(account, 1).await),
             };
             let of_host = self.of_host(host).acquire(account, 1).await;
             Permit {
@@ -107,10 +107,10 @@ mod tests {
     async fn exhaust(
         sockets: &Sockets,
         host: impl Fn(usize) -> String,
-        standing: Standing,
+        health: EndpointHealth,
     ) -> Vec<Permit> {
         let mut permits = Vec::new();
-        while let Ok(permit) = sockets.acquire(&host(permits.len()), standing).await {
+        while let Ok(permit) = sockets.acquire(&host(permits.len()), health).await {
             permits.push(permit);
         }
         permits
@@ -118,19 +118,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_account_gets_at_most_half_of_each_limit() {
-        for (hosts, standing, limit) in [
-            (1, Standing::Healthy, SOCKETS_PER_HOST_MAX),
-            (usize::MAX, Standing::Failing, SOCKETS_FAILING_MAX),
-            (usize::MAX, Standing::Healthy, SOCKETS_MAX),
+        for (hosts, health, limit) in [
+            (1, EndpointHealth::Healthy, SOCKETS_PER_HOST_MAX),
+            (usize::MAX, EndpointHealth::Failing, SOCKETS_FAILING_MAX),
+            (usize::MAX, EndpointHealth::Healthy, SOCKETS_MAX),
         ] {
             let (sockets, host) = (Sockets::default(), |index: usize| {
                 (index % hosts).to_string()
             });
-            let first = exhaust(&sockets, host, standing).await;
-            let second =
-                on_behalf_of(AccountId::default(), exhaust(&sockets, host, standing)).await;
+            let first = exhaust(&sockets, host, health).await;
+            let second = on_behalf_of(AccountId::default(), exhaust(&sockets, host, health)).await;
             assert_eq!([first.len(), second.len()], [limit / 2, limit / 4]);
-            let healthy = sockets.acquire("other", Standing::Healthy).await;
+            let healthy = sockets.acquire("other", EndpointHealth::Healthy).await;
             assert_eq!(healthy.is_ok(), limit < SOCKETS_MAX);
         }
     }
@@ -140,7 +139,7 @@ mod tests {
         let sockets = Sockets::default();
         for host in 0..1_000 {
             sockets
-                .acquire(&host.to_string(), Standing::Healthy)
+                .acquire(&host.to_string(), EndpointHealth::Healthy)
                 .await
                 .unwrap();
         }

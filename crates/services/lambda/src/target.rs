@@ -6,7 +6,7 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
     DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, TargetKind, Write,
 };
-use levada_outbound::{Invocation, Standing};
+use levada_outbound::{EndpointHealth, Invocation};
 use prost::Message as _;
 
 use crate::dispatch::dispatcher::{Dispatcher, InvokeError};
@@ -90,7 +90,7 @@ impl Target for Dispatcher {
                 return Ok(Some(String::from_utf8_lossy(&response).into_owned()));
             }
             let report = invocation
-                .send(&host.outbound.client, endpoint, Standing::Healthy)
+                .send(&host.outbound.client, endpoint, EndpointHealth::Healthy)
                 .await;
             DeliveryError::from_report(&report).map_or(Ok(None), Err)
         })

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::future::OptionFuture;
-use levada_router::{RouteError, StandingClaim};
+use levada_router::{PendingReceive, RouteError};
 use tokio::time::{Instant, timeout_at};
 
 use super::guarded_receive::GuardedReceive;
@@ -26,7 +26,7 @@ enum Event {
     Woken,
     TimedOut,
     LateClaim,
-    StandingClaim,
+    PendingReceive,
 }
 
 impl Broker {
@@ -43,7 +43,7 @@ impl Broker {
         let id = source.partition_set().id;
         let mut parked = self.router.waiters().park(id);
         let mut late = Vec::new();
-        let claims = self.router.standing_claims();
+        let claims = self.router.pending_receives();
         let ticket = claims.ticket(id);
         loop {
             let partition_set = &source.partition_set();
@@ -62,7 +62,7 @@ impl Broker {
             let woken = timeout_at(query_at.unwrap_or(deadline), notified);
 
             // A poll returns the messages of only one claim, and a receive attempt must be repeatable.
-            let mut standing = (late.is_empty() && options.attempt.is_none()).then(|| {
+            let mut pending = (late.is_empty() && options.attempt.is_none()).then(|| {
                 let command = claim_command(id, partition_set.version, options);
                 claims.offer(
                     ticket,
@@ -71,7 +71,7 @@ impl Broker {
                     &partition_set.partitions,
                 )
             });
-            let completed = OptionFuture::from(standing.as_mut().map(StandingClaim::completed));
+            let completed = OptionFuture::from(pending.as_mut().map(PendingReceive::completed));
             let event = tokio::select! {
                 woken = woken => woken.map_or(Event::TimedOut, |()| Event::Woken),
                 (partition, outcome) = next_of(&mut late) => {
@@ -81,9 +81,9 @@ impl Broker {
                     self.router.waiters().wake_another(id);
                     Event::LateClaim
                 }
-                Some(()) = completed => Event::StandingClaim,
+                Some(()) = completed => Event::PendingReceive,
             };
-            if let Some(claim) = standing
+            if let Some(claim) = pending
                 && let Some(partition) = claim.withdraw()
             {
                 if event == Event::Woken {

@@ -122,9 +122,7 @@ impl Resource<'_> {
         let _socket = if traffic == Traffic::Receive {
             None
         } else {
-            let socket = client
-                .sockets()
-                .acquire(self.endpoint.host(), self.standing);
+            let socket = client.sockets().acquire(self.endpoint.host(), self.health);
             Some(
                 on_behalf_of(self.account, socket)
                     .await
@@ -160,7 +158,7 @@ impl Resource<'_> {
         let call = Call {
             endpoint: &self.endpoint,
             origin: Origin::Operator,
-            standing: self.standing,
+            health: self.health,
             version: Version::Http1,
             party: None,
             method: Method::POST,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 pub use levada_client::Credentials;
-use levada_outbound::{Endpoint, Standing};
+use levada_outbound::{Endpoint, EndpointHealth};
 use levada_types::AccountId;
 
 use self::link::Link;
@@ -41,7 +41,7 @@ pub struct Resource<'a> {
     endpoint: Endpoint,
     /// The IAM action that writes to it.
     action: &'static str,
-    standing: Standing,
+    health: EndpointHealth,
     /// The account of the route.
     account: AccountId,
     link: Arc<Link>,
@@ -92,7 +92,7 @@ impl<'a> Resource<'a> {
             link: host.links.get(&endpoint.authority()),
             endpoint,
             account: route.account,
-            standing: host.deliveries.standing(route),
+            health: host.deliveries.endpoint_health(route),
             host,
             remote,
             arn,

@@ -364,7 +364,7 @@ mod tests {
     use super::*;
     use crate::client::{Endpoint, Version};
     use crate::guard::Origin;
-    use crate::sockets::Standing;
+    use crate::sockets::EndpointHealth;
     use bytes::Bytes;
     use http::{HeaderMap, Method};
 
@@ -419,7 +419,7 @@ mod tests {
         let call = Call {
             endpoint: &endpoint,
             origin: Origin::Operator,
-            standing: Standing::Healthy,
+            health: EndpointHealth::Healthy,
             version: Version::Http2,
             party: None,
             method: Method::POST,

@@ -39,7 +39,7 @@ use crate::limits::{
     UPLOAD_BYTES_PER_SEC_MIN,
 };
 use crate::report::Report;
-use crate::sockets::{NoSocket, Sockets, Standing};
+use crate::sockets::{EndpointHealth, NoSocket, Sockets};
 
 /// The version of HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -58,7 +58,7 @@ pub struct Call<'a> {
     /// Whether the URL comes from a user or the operator.
     pub origin: Origin,
     /// Whether the endpoint has been failing recently.
-    pub standing: Standing,
+    pub health: EndpointHealth,
     /// The version of HTTP.
     pub version: Version,
     /// The client identity, for servers that tie an HTTP/2 connection to one. Connections are not shared between
@@ -320,7 +320,7 @@ impl Client {
         let _permit = self
             .0
             .sockets
-            .acquire(call.endpoint.host(), call.standing)
+            .acquire(call.endpoint.host(), call.health)
             .await?;
         let download = Download::new(response_bytes_max);
         let response = tokio::time::timeout(limit, self.exchange(&call, &download)).await;

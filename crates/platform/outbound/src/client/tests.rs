@@ -12,7 +12,7 @@ async fn send_as(client: &Client, url: &str, party: usize) -> Result<StatusCode,
     let response = client.call(Call {
         endpoint: &endpoint,
         origin: Origin::Operator,
-        standing: Standing::Healthy,
+        health: EndpointHealth::Healthy,
         version: Version::Http2,
         party: Some(name),
         method: Method::POST,

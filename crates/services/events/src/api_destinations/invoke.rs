@@ -91,7 +91,7 @@ impl Invoker {
     ) -> Result<CallResponse, DeliveryError> {
         let (Write { host, route, .. }, credentials) =
             (write, &connection.settings.auth_parameters);
-        let sender = (route.account, host.deliveries.standing(route));
+        let sender = (route.account, host.deliveries.endpoint_health(route));
         if let Some(basic) = &credentials.basic_auth_parameters {
             request.set_basic_auth(&basic.username, &basic.password)?;
         }

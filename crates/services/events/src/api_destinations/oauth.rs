@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use levada_host::delivery::{DeliveryError, ErrorKind, Write};
-use levada_outbound::Standing;
+use levada_outbound::EndpointHealth;
 use serde::Deserialize;
 
 use super::model::Connection;
@@ -129,7 +129,7 @@ async fn fetch(write: Write<'_>, parameters: &Parameters) -> Result<TokenRespons
             if uses_basic_auth {
                 request.set_basic_auth(&id, &secret)?;
             }
-            let sender = (write.route.account, Standing::Healthy);
+            let sender = (write.route.account, EndpointHealth::Healthy);
             request
                 .send(&write.host.outbound.client, sender, body.into())
                 .await

@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use levada_host::delivery::{DeliveryError, ErrorKind, HttpParameters};
 use levada_host::stacks::encode;
 use levada_outbound::{
-    Call, CallError, CallResponse, Client, Endpoint, Origin, Report, Standing, Version,
+    Call, CallError, CallResponse, Client, Endpoint, EndpointHealth, Origin, Report, Version,
     on_behalf_of,
 };
 use levada_types::AccountId;
@@ -212,7 +212,7 @@ impl Request {
     pub(super) async fn send(
         self,
         client: &Client,
-        (account, standing): (AccountId, Standing),
+        (account, health): (AccountId, EndpointHealth),
         body: Bytes,
     ) -> Result<CallResponse, DeliveryError> {
         let mut path = self.endpoint.path_and_query().to_owned();
@@ -223,7 +223,7 @@ impl Request {
         let call = Call {
             endpoint: &self.endpoint.with_path(path),
             origin: Origin::User,
-            standing,
+            health,
             version: Version::Http1,
             party: None,
             body: if self.has_body() { body } else { Bytes::new() },

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use levada_host::delivery::ErrorKind;
-use levada_outbound::{Call, CallError, CallResponse, Client, Endpoint, Origin, Standing, Version};
+use levada_outbound::{
+    Call, CallError, CallResponse, Client, Endpoint, EndpointHealth, Origin, Version,
+};
 use levada_worker::BatchLimit;
 
 use self::http_endpoint::HttpEndpoint;
@@ -281,7 +283,7 @@ async fn post(
     let call = Call {
         endpoint,
         origin: Origin::User,
-        standing: Standing::Healthy,
+        health: EndpointHealth::Healthy,
         version: Version::Http1,
         party: None,
         method: Method::POST,

@@ -8,7 +8,7 @@ use levada_host::delivery::{
 };
 use levada_host::trace::StepKind;
 use levada_identity::AuthMode;
-use levada_outbound::{NO_FUNCTION_HERE, Report, Standing, Verdict};
+use levada_outbound::{EndpointHealth, NO_FUNCTION_HERE, Report, Verdict};
 use levada_wire::message::StoredMessage;
 use tokio::time::timeout;
 
@@ -110,7 +110,7 @@ impl Dispatcher {
 impl Transport for Dispatcher {
     type Message = OutboundMessage;
 
-    async fn deliver(&self, message: &OutboundMessage, standing: Standing) -> Report {
+    async fn deliver(&self, message: &OutboundMessage, health: EndpointHealth) -> Report {
         let (outbound, endpoint) = match message.prepare(self.host.broker(), &self.signer).await {
             Ok(prepared) => prepared,
             Err(report) => return self.traced(message, report),
@@ -145,7 +145,7 @@ impl Transport for Dispatcher {
                 None => "lambda",
             },
             Outbound::Http(post) => {
-                let record = match post.request(standing) {
+                let record = match post.request(health) {
                     Ok(request) => Record {
                         http: Some(Box::new(request)),
                         ..Record::new(post.body.clone())
@@ -169,11 +169,9 @@ impl Transport for Dispatcher {
         let report = if lacks_function && message.row.attribute("RedrivePolicy").is_some() {
             Report::never(None, NO_FUNCTION_HERE)
         } else {
-            let attempt = self
-                .exit
-                .attempt(&outbound, endpoint.as_ref(), standing, || {
-                    message.entry_info()
-                });
+            let attempt = self.exit.attempt(&outbound, endpoint.as_ref(), health, || {
+                message.entry_info()
+            });
             levada_outbound::on_behalf_of(route.account, attempt).await
         };
         if lacks_function {

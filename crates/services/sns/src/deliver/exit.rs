@@ -6,7 +6,7 @@ use crate::platform_store::PlatformEndpoint;
 use crate::platform_store::note_platform_endpoint;
 use crate::transport::{Outbound, Senders};
 use levada_broker::Broker;
-use levada_outbound::{Fate, NO_FUNCTION_HERE, Report, Standing, Verdict};
+use levada_outbound::{EndpointHealth, Fate, NO_FUNCTION_HERE, Report, Verdict};
 use tracing::warn;
 
 use super::outbox::{EntryInfo, Outbox};
@@ -52,7 +52,7 @@ impl Exit {
         &self,
         outbound: &Outbound,
         endpoint: Option<&PlatformEndpoint>,
-        standing: Standing,
+        health: EndpointHealth,
         entry_info: impl Fn() -> EntryInfo + Send + Sync,
     ) -> Report {
         if let Some(reason) = self.why_not_sent(outbound) {
@@ -64,7 +64,7 @@ impl Exit {
                 ),
             };
         }
-        let report = self.senders.deliver(outbound, standing).await;
+        let report = self.senders.deliver(outbound, health).await;
         if let Some(endpoint) = endpoint {
             self.note(endpoint, &report.fate).await;
         }

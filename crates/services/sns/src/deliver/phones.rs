@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use levada_outbound::{Fate, Report, Standing, Verdict};
+use levada_outbound::{EndpointHealth, Fate, Report, Verdict};
 use levada_types::Timestamp;
 use tracing::warn;
 
@@ -105,7 +105,7 @@ pub(super) async fn send(exit: &Exit, message: PhoneMessage) -> PushOutcome {
         }
     };
     let (endpoint, entry_info) = (endpoint.as_deref(), || entry_info.clone());
-    let report = exit.attempt(&outbound, endpoint, Standing::Healthy, entry_info);
+    let report = exit.attempt(&outbound, endpoint, EndpointHealth::Healthy, entry_info);
     outcome(report.await)
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use levada_outbound::handover::Handover;
-use levada_outbound::{Report, Standing, Verdict};
+use levada_outbound::{EndpointHealth, Report, Verdict};
 use levada_types::clock::Clock;
 use levada_worker::{ConfigSource, RetryPolicy};
 use thiserror::Error;
@@ -111,7 +111,7 @@ pub(super) trait Transport: Send + Sync + 'static {
     fn deliver(
         &self,
         message: &Self::Message,
-        standing: Standing,
+        health: EndpointHealth,
     ) -> impl Future<Output = Report> + Send;
 }
 
@@ -263,7 +263,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             clock: self.clock.clone(),
             status: Arc::clone(&self.status),
             schedule: self.schedule,
-            standing: self.pace.standing(),
+            health: self.pace.health(),
             abandon: self.abandon.clone(),
             claimed,
         };
@@ -317,7 +317,7 @@ struct Attempt<I: Inbox, C> {
     clock: Clock,
     status: Arc<Status>,
     schedule: Schedule,
-    standing: Standing,
+    health: EndpointHealth,
     abandon: CancellationToken,
     claimed: Claimed<I::Claim, I::Message>,
 }
@@ -330,8 +330,7 @@ where
     async fn make(self) -> Ended {
         let _counted = Counted::new(&self.status);
         let handover = Handover::default();
-        let delivery =
-            handover.during(self.transport.deliver(&self.claimed.message, self.standing));
+        let delivery = handover.during(self.transport.deliver(&self.claimed.message, self.health));
         let report = tokio::select! {
             biased;
             report = tokio::time::timeout(DELIVERY_TIME_MAX, delivery) => Some(report),

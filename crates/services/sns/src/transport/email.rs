@@ -16,7 +16,7 @@ use thiserror::Error;
 use self::dialogue::Server;
 use levada_outbound::Report;
 use levada_outbound::Roots;
-use levada_outbound::{Sockets, Standing};
+use levada_outbound::{EndpointHealth, Sockets};
 
 /// The subject of messages that were published without one.
 const SUBJECT_DEFAULT: &str = "AWS Notification Message";
@@ -194,7 +194,7 @@ impl Mailer {
 
     /// Sends one email over a new connection.
     #[boxed]
-    pub async fn send(&self, mail: &Mail, standing: Standing, now: SystemTime) -> Report {
+    pub async fn send(&self, mail: &Mail, health: EndpointHealth, now: SystemTime) -> Report {
         let to: Address = match mail.to.parse() {
             Ok(to) => to,
             Err(error) => {
@@ -203,7 +203,7 @@ impl Mailer {
             }
         };
         let text = mime::message(mail, &self.from, now);
-        let _permit = match self.sockets.acquire(&self.server.host, standing).await {
+        let _permit = match self.sockets.acquire(&self.server.host, health).await {
             Ok(permit) => permit,
             Err(busy) => return Report::not_tried(busy),
         };

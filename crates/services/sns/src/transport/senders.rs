@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use levada_outbound::handover::Handover;
-use levada_outbound::{Invocation, NO_FUNCTION_HERE, Report, Standing, Transports};
+use levada_outbound::{EndpointHealth, Invocation, NO_FUNCTION_HERE, Report, Transports};
 
 use crate::limits::REQUESTS_TIME_MAX;
 use crate::transport::email::{Mail, Mailer};
@@ -46,37 +46,37 @@ pub struct Senders {
 
 impl Senders {
     /// Makes one attempt.
-    pub(crate) async fn deliver(&self, message: &Outbound, standing: Standing) -> Report {
+    pub(crate) async fn deliver(&self, message: &Outbound, health: EndpointHealth) -> Report {
         let handover = Handover::current();
-        let report = handover.during(self.attempt(message, standing)).await;
+        let report = handover.during(self.attempt(message, health)).await;
         handover.judge(report)
     }
 
-    async fn attempt(&self, message: &Outbound, standing: Standing) -> Report {
+    async fn attempt(&self, message: &Outbound, health: EndpointHealth) -> Report {
         // Email has its own, longer timeouts.
         if let (Outbound::Mail(mail), Some(mailer)) = (message, &self.mailer) {
             return mailer
-                .send(mail, standing, self.transports.client.now())
+                .send(mail, health, self.transports.client.now())
                 .await;
         }
-        let sending = self.send(message, standing);
+        let sending = self.send(message, health);
         let sent = tokio::time::timeout(REQUESTS_TIME_MAX, sending).await;
         sent.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"))
     }
 
-    async fn send(&self, message: &Outbound, standing: Standing) -> Report {
+    async fn send(&self, message: &Outbound, health: EndpointHealth) -> Report {
         let missing = |what: &str| Report::never(None, format_args!("no {what} is configured"));
         match message {
             Outbound::Mail(_) => missing("mail server"),
             Outbound::Sms(text) => match &self.sms {
-                Some(gateway) => gateway.send(&self.transports.client, text, standing).await,
+                Some(gateway) => gateway.send(&self.transports.client, text, health).await,
                 None => missing("SMS gateway"),
             },
-            Outbound::Push(push) => self.push.send(push, standing).await,
+            Outbound::Push(push) => self.push.send(push, health).await,
             Outbound::Lambda(invocation) => match &self.transports.function_endpoint {
                 Some(endpoint) => {
                     invocation
-                        .send(&self.transports.client, endpoint, standing)
+                        .send(&self.transports.client, endpoint, health)
                         .await
                 }
                 None => Report::never(None, NO_FUNCTION_HERE),
@@ -130,7 +130,9 @@ mod tests {
         })
         .await;
         let senders = senders(Some(&server.url("/base/")));
-        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        let report = senders
+            .deliver(&invocation(), EndpointHealth::Healthy)
+            .await;
         assert_eq!(
             (report.verdict, report.status),
             (Verdict::Delivered, Some(202))
@@ -149,7 +151,7 @@ mod tests {
             function_arn: "arn:aws:lambda:eu-west-1:123456789012:function:g".to_owned(),
             payload: Bytes::new(),
         });
-        let report = senders.deliver(&gone, Standing::Healthy).await;
+        let report = senders.deliver(&gone, EndpointHealth::Healthy).await;
         assert_eq!((report.verdict, report.status), (Verdict::Never, Some(404)));
     }
 
@@ -160,7 +162,9 @@ mod tests {
         })
         .await;
         let senders = senders(Some(&server.url("/")));
-        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        let report = senders
+            .deliver(&invocation(), EndpointHealth::Healthy)
+            .await;
         assert_eq!((report.verdict, report.status), (Verdict::Retry, Some(409)));
     }
 
@@ -169,14 +173,18 @@ mod tests {
     async fn invocation_without_response_is_in_doubt() {
         let server = StandIn::plain(|_| Reply::Hang).await;
         let senders = with_client(hasty_client(), Some(&server.url("/")));
-        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        let report = senders
+            .deliver(&invocation(), EndpointHealth::Healthy)
+            .await;
         assert_eq!(report.verdict, Verdict::Unsure, "{report:?}");
         let nobody = {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             format!("http://{}", listener.local_addr().unwrap())
         };
         let senders = with_client(hasty_client(), Some(&nobody));
-        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        let report = senders
+            .deliver(&invocation(), EndpointHealth::Healthy)
+            .await;
         assert_eq!(report.verdict, Verdict::Retry, "{report:?}");
     }
 
@@ -196,7 +204,7 @@ mod tests {
                 "no mail server is configured",
             ),
         ] {
-            let report = senders.deliver(&message, Standing::Healthy).await;
+            let report = senders.deliver(&message, EndpointHealth::Healthy).await;
             assert_eq!(report, Report::never(None, told));
         }
     }

@@ -13,9 +13,9 @@ use regex::Regex;
 use serde_json::Value;
 use thiserror::Error;
 
+use levada_outbound::EndpointHealth;
 use levada_outbound::Origin;
 use levada_outbound::Report;
-use levada_outbound::Standing;
 use levada_outbound::{Call, CallResponse, Client, Endpoint, Version};
 
 /// The body of a gateway's requests.
@@ -200,7 +200,12 @@ impl SmsGateway {
 
     /// Sends one message.
     #[boxed]
-    pub async fn send(&self, client: &Client, message: &TextMessage, standing: Standing) -> Report {
+    pub async fn send(
+        &self,
+        client: &Client,
+        message: &TextMessage,
+        health: EndpointHealth,
+    ) -> Report {
         if message.message.chars().count() > SMS_LEN_MAX {
             return Report::never(
                 None,
@@ -228,7 +233,7 @@ impl SmsGateway {
         let called = client.call(Call {
             endpoint: &endpoint,
             origin: Origin::Operator,
-            standing,
+            health,
             version: Version::Http1,
             party: None,
             method: self.method.clone(),

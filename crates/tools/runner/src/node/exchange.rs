@@ -27,7 +27,7 @@ use crate::limits::{
 
 /// Whether slots can use the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum ConnectionState {
     /// The connection is being opened.
     Opening,
     Open,
@@ -57,7 +57,7 @@ struct State {
 /// The connection, as all slots share it.
 pub(crate) struct Exchange {
     state: Mutex<State>,
-    standing: watch::Sender<Standing>,
+    connection_state: watch::Sender<ConnectionState>,
 }
 
 /// The request body, which streams for as long as the connection is open.
@@ -150,10 +150,10 @@ fn said(slot: u32, done: Option<&Done>) -> Said {
 impl Exchange {
     /// Creates an unopened exchange, which will open if the node supports it.
     pub(crate) fn new(is_there: bool) -> Arc<Self> {
-        let standing = if is_there {
-            Standing::Opening
+        let connection_state = if is_there {
+            ConnectionState::Opening
         } else {
-            Standing::Closed
+            ConnectionState::Closed
         };
         Arc::new(Self {
             state: Mutex::new(State {
@@ -164,7 +164,7 @@ impl Exchange {
                 slots: BTreeMap::new(),
                 hosted_processes: 0,
             }),
-            standing: watch::Sender::new(standing),
+            connection_state: watch::Sender::new(connection_state),
         })
     }
 
@@ -204,8 +204,9 @@ impl Exchange {
     async fn speak(&self, slot: u32, said: &Said) -> Option<Option<Event>> {
         let is_open = self.lock().is_open;
         if !is_open {
-            let mut standing = self.standing.subscribe();
-            let settled = standing.wait_for(|standing| *standing != Standing::Opening);
+            let mut connection_state = self.connection_state.subscribe();
+            let settled = connection_state
+                .wait_for(|connection_state| *connection_state != ConnectionState::Opening);
             // After this timeout, an individual request is faster.
             let _ = timeout(OPENING_MAX, settled).await;
         }
@@ -243,7 +244,7 @@ impl Exchange {
             } else {
                 at += 1;
             }
-            self.standing.send_replace(Standing::Closed);
+            self.connection_state.send_replace(ConnectionState::Closed);
             sleep(backoff.next_jittered(rand::random())).await;
         }
     }
@@ -278,11 +279,11 @@ impl Exchange {
             });
         }
         drop(state);
-        self.standing.send_replace(Standing::Open);
+        self.connection_state.send_replace(ConnectionState::Open);
     }
 
     fn end(&self) {
-        self.standing.send_replace(Standing::Opening);
+        self.connection_state.send_replace(ConnectionState::Opening);
         let mut state = self.lock();
         state.is_open = false;
         // Dropping the senders wakes the waiting slots.

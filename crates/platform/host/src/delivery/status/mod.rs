@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use levada_broker::{Broker, Channel};
-use levada_outbound::Standing;
+use levada_outbound::EndpointHealth;
 use levada_outbound::limits::DETAIL_BYTES_MAX;
 use levada_types::{AccountId, boxed};
 use tokio::sync::Notify;
@@ -172,9 +172,9 @@ impl Status {
     }
 
     /// Which of the outbound client's connection budgets a route uses.
-    pub fn standing(&self, route: &Route<'_>) -> Standing {
+    pub fn endpoint_health(&self, route: &Route<'_>) -> EndpointHealth {
         self.failure(route.source, route.target)
-            .map_or(Standing::Healthy, |_| Standing::Failing)
+            .map_or(EndpointHealth::Healthy, |_| EndpointHealth::Failing)
     }
 
     /// The source and target of each of an account's failing routes.

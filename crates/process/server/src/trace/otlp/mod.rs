@@ -11,7 +11,7 @@ use http::Method;
 use levada_host::Host;
 use levada_host::delivery::{DeliveryError, ErrorKind};
 use levada_host::trace::Step;
-use levada_outbound::{Call, Origin, Report, Standing, Verdict, Version};
+use levada_outbound::{Call, EndpointHealth, Origin, Report, Verdict, Version};
 use levada_worker::RetryPolicy;
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTraceServiceRequest, ExportTraceServiceResponse,
@@ -86,7 +86,7 @@ impl Exporter {
         let call = Call {
             endpoint: &self.collector.endpoint,
             origin: Origin::Operator,
-            standing: Standing::Healthy,
+            health: EndpointHealth::Healthy,
             version: Version::Http1,
             party: None,
             method: Method::POST,

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use crate::limits::{
     FAILING_PAUSE_MAX, FAILING_PAUSE_MIN, FAILURES_TO_FAILING, IN_FLIGHT_FAILING_MAX, IN_FLIGHT_MAX,
 };
-use levada_outbound::Standing;
+use levada_outbound::EndpointHealth;
 use levada_outbound::Verdict;
 
 /// An AIMD window: it is halved on each failure, and grows by one on each response. After several consecutive failures,
@@ -30,18 +30,18 @@ impl Pace {
         }
     }
 
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn health(&self) -> EndpointHealth {
         if self.failures_in_a_row >= FAILURES_TO_FAILING {
-            Standing::Failing
+            EndpointHealth::Failing
         } else {
-            Standing::Healthy
+            EndpointHealth::Healthy
         }
     }
 
     pub(super) fn window(&self) -> usize {
-        match self.standing() {
-            Standing::Healthy => self.window,
-            Standing::Failing => IN_FLIGHT_FAILING_MAX.min(self.window_max),
+        match self.health() {
+            EndpointHealth::Healthy => self.window,
+            EndpointHealth::Failing => IN_FLIGHT_FAILING_MAX.min(self.window_max),
         }
     }
 
@@ -93,7 +93,7 @@ mod tests {
         for _ in 1..FAILURES_TO_FAILING {
             pace.note(Verdict::Retry, now);
         }
-        assert_eq!(pace.standing(), Standing::Failing);
+        assert_eq!(pace.health(), EndpointHealth::Failing);
         assert_eq!(pace.window(), IN_FLIGHT_FAILING_MAX);
         assert_eq!(pace.paused_until(now), Some(now + FAILING_PAUSE_MIN));
         for _ in 0..100 {
@@ -101,7 +101,7 @@ mod tests {
         }
         assert_eq!(pace.paused_until(now), Some(now + FAILING_PAUSE_MAX));
         pace.note(Verdict::Delivered, now);
-        assert_eq!(pace.standing(), Standing::Healthy);
+        assert_eq!(pace.health(), EndpointHealth::Healthy);
         assert_eq!((pace.window(), pace.paused_until(now)), (2, None));
         for _ in 0..100 {
             pace.note(Verdict::Delivered, now);
@@ -117,7 +117,7 @@ mod tests {
             pace.note(Verdict::Never, now);
             pace.note(Verdict::NotTried, now);
         }
-        assert_eq!((pace.standing(), pace.window()), (Standing::Healthy, 4));
+        assert_eq!((pace.health(), pace.window()), (EndpointHealth::Healthy, 4));
         assert_eq!(pace.paused_until(now), Some(now + FAILING_PAUSE_MAX));
     }
 }

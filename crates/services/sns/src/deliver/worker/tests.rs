@@ -161,7 +161,7 @@ impl Inbox for MemoryInbox {
 struct Endpoint<F> {
     takes: Duration,
     respond: F,
-    tried: Mutex<Vec<(Instant, Standing)>>,
+    tried: Mutex<Vec<(Instant, EndpointHealth)>>,
 }
 
 fn endpoint<F>(takes: Duration, respond: F) -> Arc<Endpoint<F>> {
@@ -175,9 +175,9 @@ fn endpoint<F>(takes: Duration, respond: F) -> Arc<Endpoint<F>> {
 impl<F: Fn(u64, Instant) -> Report + Send + Sync + 'static> Transport for Endpoint<F> {
     type Message = u64;
 
-    async fn deliver(&self, message: &u64, standing: Standing) -> Report {
+    async fn deliver(&self, message: &u64, health: EndpointHealth) -> Report {
         let now = Instant::now();
-        self.tried.lock().unwrap().push((now, standing));
+        self.tried.lock().unwrap().push((now, health));
         tokio::time::sleep(self.takes).await;
         (self.respond)(*message, now)
     }
@@ -309,7 +309,7 @@ async fn dead_endpoint_with_large_backlog_gets_one_attempt_per_second() {
     assert!(late.clone().count() > 0);
     assert!(
         late.clone()
-            .all(|(_, standing)| *standing == Standing::Failing)
+            .all(|(_, health)| *health == EndpointHealth::Failing)
     );
 
     // The worker detects the endpoint's recovery within a second, and the limit rises again.
@@ -439,7 +439,7 @@ struct Silent;
 impl Transport for Silent {
     type Message = u64;
 
-    async fn deliver(&self, message: &u64, _: Standing) -> Report {
+    async fn deliver(&self, message: &u64, _: EndpointHealth) -> Report {
         if *message == 0 {
             // This attempt is still connecting, so it is not in doubt.
             return std::future::pending().await;

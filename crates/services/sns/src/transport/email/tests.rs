@@ -187,7 +187,7 @@ fn mail() -> Mail {
 async fn send(settings: &MailSettings, mail: &Mail) -> Report {
     let mailer = Mailer::new(settings, Sockets::default()).unwrap();
     mailer
-        .send(mail, Standing::Healthy, SystemTime::now())
+        .send(mail, EndpointHealth::Healthy, SystemTime::now())
         .await
 }
 
@@ -331,7 +331,7 @@ async fn slow_server_gets_the_rfc_timeout() {
         let mail = mail();
         let mut sending = std::pin::pin!(handover.during(mailer.send(
             &mail,
-            Standing::Healthy,
+            EndpointHealth::Healthy,
             SystemTime::now()
         )));
         // Runs in real time until the server has the mail, then under the paused clock.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use levada_outbound::{CallError, Endpoint, HttpPost, Report, Standing};
+use levada_outbound::{CallError, Endpoint, EndpointHealth, HttpPost, Report};
 
 /// AWS's user agent, which some firewalls require.
 const USER_AGENT: &str = "Amazon Simple Notification Service Agent";
@@ -91,13 +91,13 @@ impl Post {
     }
 
     /// The request without its body, or the report if it cannot be sent.
-    pub(crate) fn request(&self, standing: Standing) -> Result<HttpPost, Report> {
+    pub(crate) fn request(&self, health: EndpointHealth) -> Result<HttpPost, Report> {
         let endpoint = Endpoint::parse(&self.url)
             .map_err(|_| Report::never(None, "the endpoint is not a valid URL"))?;
         Ok(HttpPost {
             endpoint,
             headers: self.headers().map_err(CallError::from)?,
-            standing,
+            health,
         })
     }
 }

@@ -12,8 +12,8 @@ use super::*;
 use crate::mock_server::{Identity, Reply, Speaks, StandIn, client, guarded, hasty_client};
 
 impl Post {
-    async fn send(&self, client: &Client, standing: Standing) -> Report {
-        match self.request(standing) {
+    async fn send(&self, client: &Client, health: EndpointHealth) -> Report {
+        match self.request(health) {
             Ok(request) => request.send(client, self.body.clone()).await,
             Err(report) => report,
         }
@@ -34,7 +34,7 @@ fn post(url: String) -> Post {
 }
 
 async fn send(client: &Client, url: String) -> Report {
-    post(url).send(client, Standing::Healthy).await
+    post(url).send(client, EndpointHealth::Healthy).await
 }
 
 #[tokio::test]
@@ -50,7 +50,7 @@ async fn headers_match_aws_and_connections_are_reused() {
         content_type: "application/json".to_owned(),
         ..post(server.url("/"))
     };
-    let confirmed = confirmation.send(&client, Standing::Failing).await;
+    let confirmed = confirmation.send(&client, EndpointHealth::Failing).await;
     assert_eq!(confirmed.verdict, Verdict::Delivered);
     assert_eq!(server.connections(), 1);
 
@@ -211,7 +211,7 @@ async fn endless_response_is_truncated_at_limit() {
     let call = Call {
         endpoint: &endpoint,
         origin: Origin::User,
-        standing: Standing::Healthy,
+        health: EndpointHealth::Healthy,
         version: Version::Http1,
         party: None,
         method: Method::POST,
@@ -280,7 +280,7 @@ async fn guard_checks_every_connection() {
     let call = Call {
         endpoint: &endpoint,
         origin: Origin::Operator,
-        standing: Standing::Healthy,
+        health: EndpointHealth::Healthy,
         version: Version::Http1,
         party: None,
         method: Method::POST,

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 
 use super::remembered::CredentialCache;
 use crate::limits::{ACCESS_TOKEN_AGE_DEFAULT, ACCESS_TOKEN_MARGIN};
+use levada_outbound::EndpointHealth;
 use levada_outbound::Origin;
 use levada_outbound::Report;
-use levada_outbound::Standing;
 use levada_outbound::handover::Handover;
 use levada_outbound::{Call, CallResponse, Client, Endpoint, Version};
 
@@ -55,7 +55,7 @@ impl AccessTokens {
             let slot = self.slot(key);
             let bearer = slot
                 .0
-                .get_or_try_init(|| grant.fetch(client, request.standing))
+                .get_or_try_init(|| grant.fetch(client, request.health))
                 .await?
                 .bearer
                 .clone();
@@ -91,7 +91,7 @@ pub(super) struct Grant<'a> {
 }
 
 impl Grant<'_> {
-    async fn fetch(&self, client: &Client, standing: Standing) -> Result<Token, Report> {
+    async fn fetch(&self, client: &Client, health: EndpointHealth) -> Result<Token, Report> {
         let body = encoded((self.form)()?);
         let mut headers = HeaderMap::new();
         headers.insert(
@@ -101,7 +101,7 @@ impl Grant<'_> {
         let call = Call {
             endpoint: self.endpoint,
             origin: Origin::Operator,
-            standing,
+            health,
             version: Version::Http1,
             party: None,
             method: Method::POST,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
-use levada_outbound::{Call, CallResponse, Fate, Origin, Report, Standing, Version};
+use levada_outbound::{Call, CallResponse, EndpointHealth, Fate, Origin, Report, Version};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::Value;
@@ -15,7 +15,7 @@ const SCOPE: &str = "messaging:push";
 pub(super) async fn send(
     push: &Inner,
     message: &PushMessage,
-    standing: Standing,
+    health: EndpointHealth,
 ) -> Result<Report, Report> {
     let (id, secret) = (
         &message.credentials.principal,
@@ -48,7 +48,7 @@ pub(super) async fn send(
     let call = Call {
         endpoint: &endpoint,
         origin: Origin::Operator,
-        standing,
+        health,
         version: Version::Http1,
         party: None,
         method: Method::POST,

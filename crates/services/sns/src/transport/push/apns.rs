@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use levada_outbound::{
-    Call, CallResponse, Client, Endpoint, Fate, Origin, Report, Standing, Version,
+    Call, CallResponse, Client, Endpoint, EndpointHealth, Fate, Origin, Report, Version,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::pem::PemObject as _;
@@ -57,7 +57,7 @@ impl Apns {
     pub(super) async fn send(
         &self,
         message: &PushMessage,
-        standing: Standing,
+        health: EndpointHealth,
     ) -> Result<Report, Report> {
         let document = message.text.document(plain)?;
         let base = if message.platform.ends_with("SANDBOX") {
@@ -89,7 +89,7 @@ impl Apns {
             let mut call = Call {
                 endpoint: &endpoint,
                 origin: Origin::Operator,
-                standing,
+                health,
                 version: Version::Http2,
                 party,
                 method: Method::POST,

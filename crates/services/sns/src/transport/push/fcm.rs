@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
-use levada_outbound::{Call, CallResponse, Fate, Origin, Report, Standing, Version};
+use levada_outbound::{Call, CallResponse, EndpointHealth, Fate, Origin, Report, Version};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -34,7 +34,7 @@ struct ServiceAccount {
 pub(super) async fn send(
     push: &Inner,
     message: &PushMessage,
-    standing: Standing,
+    health: EndpointHealth,
 ) -> Result<Report, Report> {
     let credential = &message.credentials.credential;
     let account: ServiceAccount = serde_json::from_str(credential).map_err(|_| {
@@ -57,7 +57,7 @@ pub(super) async fn send(
     let call = Call {
         endpoint: &endpoint,
         origin: Origin::Operator,
-        standing,
+        health,
         version: Version::Http1,
         party: None,
         method: Method::POST,

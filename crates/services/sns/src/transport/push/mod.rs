@@ -14,7 +14,7 @@ mod remembered;
 
 use std::sync::Arc;
 
-use levada_outbound::{BadUrl, Client, Endpoint, Report, Standing};
+use levada_outbound::{BadUrl, Client, Endpoint, EndpointHealth, Report};
 use levada_types::{Timestamp, boxed};
 use serde_json::{Map, Value, json};
 
@@ -169,7 +169,7 @@ impl Push {
 
     /// Sends one message.
     #[boxed]
-    pub async fn send(&self, message: &PushMessage, standing: Standing) -> Report {
+    pub async fn send(&self, message: &PushMessage, health: EndpointHealth) -> Report {
         let (PushText::Plain(text) | PushText::Structured(text)) = &message.text;
         if text.len() > PUSH_PAYLOAD_BYTES_MAX {
             return Report::never(
@@ -181,10 +181,10 @@ impl Push {
         }
         let inner = &*self.0;
         let sent = match message.platform.as_str() {
-            "GCM" | "FCM" => fcm::send(inner, message, standing).await,
-            "ADM" => adm::send(inner, message, standing).await,
+            "GCM" | "FCM" => fcm::send(inner, message, health).await,
+            "ADM" => adm::send(inner, message, health).await,
             "APNS" | "APNS_SANDBOX" | "APNS_VOIP" | "APNS_VOIP_SANDBOX" | "MACOS"
-            | "MACOS_SANDBOX" => inner.apns.send(message, standing).await,
+            | "MACOS_SANDBOX" => inner.apns.send(message, health).await,
             other => Err(Report::never(
                 None,
                 format_args!("the push platform {other} is not supported"),

@@ -40,7 +40,7 @@ fn at(addresses: &PushAddresses, trusted: &[&Identity]) -> Push {
 }
 
 async fn send(push: &Push, message: &PushMessage) -> Report {
-    push.send(message, Standing::Healthy).await
+    push.send(message, EndpointHealth::Healthy).await
 }
 
 /// Verifies a token's signature, and returns its header and claims.

@@ -39,7 +39,9 @@ async fn template_values_are_substituted_and_escaped() {
     ];
     for body in bodies {
         let gateway = SmsGateway::new(&settings(server.url("/sms"), body)).unwrap();
-        let report = gateway.send(&client, &message(), Standing::Healthy).await;
+        let report = gateway
+            .send(&client, &message(), EndpointHealth::Healthy)
+            .await;
         assert_eq!(report, Report::delivered(Some(202), "queued"));
     }
     let in_url = server.url("/{sender}?to={to}&text={message}");
@@ -50,7 +52,7 @@ async fn template_values_are_substituted_and_escaped() {
     });
     let report = gateway
         .unwrap()
-        .send(&client, &message(), Standing::Healthy)
+        .send(&client, &message(), EndpointHealth::Healthy)
         .await;
     assert_eq!(report.verdict, Verdict::Delivered);
 
@@ -89,7 +91,7 @@ async fn oversized_message_is_not_sent() {
             message: "ü".repeat(length),
             ..message()
         };
-        let report = gateway.send(&client, &long, Standing::Healthy).await;
+        let report = gateway.send(&client, &long, EndpointHealth::Healthy).await;
         assert_eq!(report.verdict, verdict);
     }
     assert_eq!(server.seen().len(), 1);
@@ -117,7 +119,9 @@ async fn success_pattern_detects_rejection_in_200_response() {
             ..settings(server.url(path), body)
         });
         let (gateway, message) = (gateway.unwrap(), message());
-        let report = gateway.send(&client, &message, Standing::Healthy).await;
+        let report = gateway
+            .send(&client, &message, EndpointHealth::Healthy)
+            .await;
         assert_eq!(
             (report.verdict, report.status),
             (verdict, Some(200)),

@@ -24,7 +24,7 @@ pub struct Ticket(QueueId, u64);
 
 /// The pending receives of one node: at most one for each waiting poll.
 #[derive(Default)]
-pub struct StandingClaims {
+pub struct PendingReceives {
     offers: Mutex<BTreeMap<Ticket, Offer>>,
     tickets: AtomicU64,
 }
@@ -40,15 +40,15 @@ pub(crate) struct Offer {
 
 /// The poll's side of a pending receive. Dropping it withdraws the receive, or releases its messages if a proposal
 /// queue has taken it.
-pub struct StandingClaim<'a> {
-    claims: &'a StandingClaims,
+pub struct PendingReceive<'a> {
+    registry: &'a PendingReceives,
     ticket: Ticket,
     taken_by: Arc<OnceLock<PartitionId>>,
     receiver: oneshot::Receiver<Response>,
     response: Option<Response>,
 }
 
-impl StandingClaims {
+impl PendingReceives {
     /// Returns the ticket for all offers of a new poll.
     pub fn ticket(&self, queue: QueueId) -> Ticket {
         Ticket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
@@ -61,7 +61,7 @@ impl StandingClaims {
         command: EncodedCommand,
         messages_max: u32,
         partitions: &[PartitionId],
-    ) -> StandingClaim<'_> {
+    ) -> PendingReceive<'_> {
         let (reply, receiver) = oneshot::channel();
         let taken_by = Arc::new(OnceLock::new());
         let offer = Offer {
@@ -72,8 +72,8 @@ impl StandingClaims {
             taken_by: taken_by.clone(),
         };
         self.lock().insert(ticket, offer);
-        StandingClaim {
-            claims: self,
+        PendingReceive {
+            registry: self,
             ticket,
             taken_by,
             receiver,
@@ -111,7 +111,7 @@ impl StandingClaims {
     }
 }
 
-impl StandingClaim<'_> {
+impl PendingReceive<'_> {
     /// Waits until a proposal queue has taken the receive and its proposal has completed. This method is cancel safe.
     pub async fn completed(&mut self) {
         if self.response.is_none() {
@@ -123,7 +123,7 @@ impl StandingClaim<'_> {
     /// Withdraws the receive. If a proposal queue has already taken it, returns that queue's partition: the caller
     /// should then await [`Self::outcome`].
     pub fn withdraw(&self) -> Option<PartitionId> {
-        self.claims.lock().remove(&self.ticket);
+        self.registry.lock().remove(&self.ticket);
         self.taken_by.get().copied()
     }
 
@@ -138,7 +138,7 @@ impl StandingClaim<'_> {
     }
 }
 
-impl Drop for StandingClaim<'_> {
+impl Drop for PendingReceive<'_> {
     fn drop(&mut self) {
         self.withdraw();
     }
@@ -154,14 +154,14 @@ mod tests {
     const QUEUE: QueueId = QueueId(7);
     const PARTITION: PartitionId = PartitionId(1);
 
-    fn offer(claims: &StandingClaims, ticket: Ticket) -> StandingClaim<'_> {
+    fn offer(claims: &PendingReceives, ticket: Ticket) -> PendingReceive<'_> {
         let command = command::Kind::Receive(Receive::default()).into();
         claims.offer(ticket, command, 10, &[PARTITION])
     }
 
     #[test]
     fn take_returns_oldest_receives_that_cover_the_messages() {
-        let claims = StandingClaims::default();
+        let claims = PendingReceives::default();
         let [first, second, third] = [QUEUE; 3].map(|queue| claims.ticket(queue));
         let polls = [third, first, second].map(|ticket| offer(&claims, ticket));
         assert_eq!(claims.take(QUEUE, PARTITION, 11, 32).len(), 2);
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn take_respects_queue_partition_limit_and_cancellation() {
-        let claims = StandingClaims::default();
+        let claims = PendingReceives::default();
         let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.ticket(queue)));
         assert!(claims.take(QueueId(6), PARTITION, 100, 32).is_empty());
         assert!(claims.take(QUEUE, PartitionId(2), 100, 32).is_empty());
@@ -182,7 +182,7 @@ mod tests {
 
     #[tokio::test]
     async fn taken_receive_returns_its_outcome_after_withdrawal() {
-        let claims = StandingClaims::default();
+        let claims = PendingReceives::default();
         let mut poll = offer(&claims, claims.ticket(QUEUE));
         let taken = claims.take(QUEUE, PARTITION, 1, 32).remove(0);
         assert!(poll.completed().now_or_never().is_none());

@@ -36,17 +36,17 @@ pub(super) async fn backup(bench: &mut Bench) -> Result<(), String> {
     let node = [bench
         .node_with("backup", &[("LEVADA_ENCRYPTION_KEY", &key)])
         .await?];
-    let home = bench.home("backup");
+    let base_dir = bench.scenario_dir("backup");
     for (queue, groups) in QUEUES {
         create(&node[0], queue).await?;
         fill(bench, &node, queue, messages, groups).await?;
     }
-    let full = run(bench, &node[0], &home.join("full"), &[])?;
-    let first = run(bench, &node[0], &home.join("set"), &["--incremental"])?;
+    let full = run(bench, &node[0], &base_dir.join("full"), &[])?;
+    let first = run(bench, &node[0], &base_dir.join("set"), &["--incremental"])?;
     for (queue, groups) in QUEUES {
         fill(bench, &node, queue, messages / 100, groups).await?;
     }
-    let second = run(bench, &node[0], &home.join("set"), &["--incremental"])?;
+    let second = run(bench, &node[0], &base_dir.join("set"), &["--incremental"])?;
     let percent = 100.0 * second.uploaded_bytes as f64 / full.bytes as f64;
     bench.table.figure(Figure {
         name: "encrypted incremental backup after 1 % new messages".to_owned(),

@@ -25,12 +25,12 @@ pub(super) async fn backup_latency(bench: &mut Bench) -> Result<(), String> {
 
 /// Returns the p99 in microseconds, and the number of complete backups.
 async fn measure(bench: &mut Bench, has_backup: bool) -> Result<(u64, usize), String> {
-    let home = bench.home(if has_backup {
+    let base_dir = bench.scenario_dir(if has_backup {
         "with-backup"
     } else {
         "without-backup"
     });
-    let mut nodes = Server::cluster_of(3, &bench.binary, &home, &[])?;
+    let mut nodes = Server::cluster_of(3, &bench.binary, &base_dir, &[])?;
     bench.settle(&mut nodes).await?;
     let mut plans = Vec::new();
     for number in 0..QUEUES {
@@ -47,7 +47,7 @@ async fn measure(bench: &mut Bench, has_backup: bool) -> Result<(u64, usize), St
             "--endpoint",
             &format!("http://{}", nodes[0].http),
         ])
-        .arg(home.join("set"))
+        .arg(base_dir.join("set"))
         .stdout(Stdio::piped())
         .stderr(Stdio::null());
     let backup = has_backup

@@ -48,8 +48,8 @@ pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
 
 /// Each round starts new nodes, because two processes of the same binary can differ in speed for their whole lifetime.
 async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report; 3], String> {
-    let home = bench.home("builds");
-    let nodes = bench.nodes_at(binary, &home, is_cluster).await?;
+    let base_dir = bench.scenario_dir("builds");
+    let nodes = bench.nodes_at(binary, &base_dir, is_cluster).await?;
     create(&nodes[0], "bench").await?;
     // Long enough for a backlog that is larger than a node's caches.
     let plan = Plan {
@@ -66,7 +66,8 @@ async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report
     };
     let received = steady::consume(&plan, batches.messages).await;
     drop(nodes);
-    std::fs::remove_dir_all(&home).map_err(|error| format!("{}: {error}", home.display()))?;
+    std::fs::remove_dir_all(&base_dir)
+        .map_err(|error| format!("{}: {error}", base_dir.display()))?;
     let reports = [singles, batches, received];
     let error = reports.iter().find_map(|report| report.first_error.clone());
     error.map_or(Ok(reports), Err)

@@ -72,9 +72,9 @@ impl Running {
         }
         arguments.extend(["--", &function, "function", "--tell", &address]);
         let arguments = arguments.into_iter().map(str::to_owned).collect();
-        let home = bench.home("functions").join(name);
-        std::fs::create_dir_all(&home).map_err(said)?;
-        let supervisor = Server::foreign("", &bench.binary, arguments, &[], &home)?;
+        let base_dir = bench.scenario_dir("functions").join(name);
+        std::fs::create_dir_all(&base_dir).map_err(said)?;
+        let supervisor = Server::foreign("", &bench.binary, arguments, &[], &base_dir)?;
         Ok(Self { supervisor, told })
     }
 

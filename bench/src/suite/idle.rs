@@ -79,14 +79,14 @@ pub(super) async fn start(bench: &mut Bench) -> Result<(), String> {
     let tries = if bench.quick { 2 } else { 5 };
     let (mut one, mut three) = (Duration::ZERO, Duration::ZERO);
     for number in 0..tries {
-        let home = bench.home("start").join(number.to_string());
+        let base_dir = bench.scenario_dir("start").join(number.to_string());
         one = one.max(
-            Server::node(&bench.binary, &home.join("one"), &[])?
+            Server::node(&bench.binary, &base_dir.join("one"), &[])?
                 .ready()
                 .await?,
         );
         let started = Instant::now();
-        let mut nodes = Server::cluster(&bench.binary, &home.join("three"), &[])?;
+        let mut nodes = Server::cluster(&bench.binary, &base_dir.join("three"), &[])?;
         for node in &mut nodes {
             node.ready().await?;
         }

@@ -223,7 +223,7 @@ struct Bench {
 
 impl Bench {
     /// A scenario's own directory.
-    fn home(&self, name: &str) -> PathBuf {
+    fn scenario_dir(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
 
@@ -233,7 +233,7 @@ impl Bench {
 
     /// Starts a node with these settings.
     async fn node_with(&self, name: &str, settings: &[(&str, &str)]) -> Result<Server, String> {
-        let mut node = Server::node(&self.binary, &self.home(name), settings)?;
+        let mut node = Server::node(&self.binary, &self.scenario_dir(name), settings)?;
         node.ready().await?;
         Ok(node)
     }
@@ -248,7 +248,7 @@ impl Bench {
         name: &str,
         settings: &[(&str, &str)],
     ) -> Result<Vec<Server>, String> {
-        let mut nodes = Server::cluster(&self.binary, &self.home(name), settings)?;
+        let mut nodes = Server::cluster(&self.binary, &self.scenario_dir(name), settings)?;
         self.settle(&mut nodes).await?;
         Ok(nodes)
     }
@@ -257,13 +257,13 @@ impl Bench {
     async fn nodes_at(
         &self,
         binary: &Path,
-        home: &Path,
+        base_dir: &Path,
         is_cluster: bool,
     ) -> Result<Vec<Server>, String> {
         let mut nodes = if is_cluster {
-            Server::cluster(binary, home, &[])?
+            Server::cluster(binary, base_dir, &[])?
         } else {
-            vec![Server::node(binary, home, &[])?]
+            vec![Server::node(binary, base_dir, &[])?]
         };
         self.settle(&mut nodes).await?;
         Ok(nodes)
@@ -361,7 +361,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let (started, stolen_before) = (Instant::now(), usage::stolen_s());
     for name in names {
         eprintln!("== {name}");
-        let home = bench.home(name);
+        let base_dir = bench.scenario_dir(name);
         let result = tokio::select! {
             result = scenario(&mut bench, name) => result,
             _ = tokio::signal::ctrl_c() => return Err("interrupted".to_owned()),
@@ -370,7 +370,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
             bench.table.failure(name, &reason);
         }
         // Frees the disk space for the next scenario.
-        std::fs::remove_dir_all(home).ok();
+        std::fs::remove_dir_all(base_dir).ok();
     }
     let quick = if bench.quick {
         " Quick: shorter loads, smaller backlogs."

@@ -26,7 +26,7 @@ const UNDER_REPLICATED: &str = "levada_partitions_under_replicated";
 
 pub(super) async fn repair(bench: &mut Bench) -> Result<(), String> {
     let settings = [("LEVADA_PEERS_REPAIR_AFTER_SECS", "3")];
-    let mut nodes = Server::cluster_of(5, &bench.binary, &bench.home("repair"), &settings)?;
+    let mut nodes = Server::cluster_of(5, &bench.binary, &bench.scenario_dir("repair"), &settings)?;
     bench.settle(&mut nodes).await?;
     let backlog_mib = if bench.quick {
         BACKLOG_MIB_QUICK

@@ -28,17 +28,17 @@ impl SeaweedFs {
             {"name": KEY, "credentials": [{"accessKey": KEY, "secretKey": KEY}], "actions": ["Admin"]},
             {"name": "anonymous", "actions": ["Admin"]},
         ]});
-        let home = directory.display().to_string();
+        let base_dir = directory.display().to_string();
         std::fs::create_dir_all(directory)
             .and_then(|()| std::fs::write(directory.join("s3.json"), identities.to_string()))
-            .map_err(|error| format!("failed to write to {home}: {error}"))?;
+            .map_err(|error| format!("failed to write to {base_dir}: {error}"))?;
         let fixed = "-logtostderr server -ip=127.0.0.1 -master.peers=none -master.telemetry=false \
                      -volume.max=64 -s3 -s3.ip.bind=127.0.0.1 -s3.port.iceberg=0";
         let mut arguments: Vec<String> = fixed.split(' ').map(str::to_owned).collect();
-        arguments.push(format!("-dir={home}"));
-        arguments.push(format!("-s3.config={home}/s3.json"));
-        arguments.push(format!("-s3.localSocket={home}/s3.sock"));
-        arguments.push(format!("-filer.localSocket={home}/filer.sock"));
+        arguments.push(format!("-dir={base_dir}"));
+        arguments.push(format!("-s3.config={base_dir}/s3.json"));
+        arguments.push(format!("-s3.localSocket={base_dir}/s3.sock"));
+        arguments.push(format!("-filer.localSocket={base_dir}/filer.sock"));
         let (mut address, mut sockets) = (String::new(), Vec::new());
         for component in ["master", "volume", "filer", "s3"] {
             address = free_address()?;
@@ -50,7 +50,7 @@ impl SeaweedFs {
                 port(&grpc)
             ));
         }
-        let environment = [("HOME", home.as_str()), ("TMPDIR", home.as_str())];
+        let environment = [("HOME", base_dir.as_str()), ("TMPDIR", base_dir.as_str())];
         let server = Server::foreign(
             &address,
             Path::new("weed"),

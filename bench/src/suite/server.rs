@@ -113,11 +113,11 @@ impl Server {
             .collect::<Result<_, _>>()?;
         let mut nodes = Vec::new();
         for (index, peer) in peers.iter().enumerate() {
-            let home = directory.join(format!("n{}", index + 1));
-            std::fs::create_dir_all(&home).map_err(|error| error.to_string())?;
+            let base_dir = directory.join(format!("n{}", index + 1));
+            std::fs::create_dir_all(&base_dir).map_err(|error| error.to_string())?;
             let http = free_address()?;
-            let config = home.join("node.toml");
-            let text = configuration(&home.join("data"), &http, peer, &peers);
+            let config = base_dir.join("node.toml");
+            let text = configuration(&base_dir.join("data"), &http, peer, &peers);
             std::fs::write(&config, text).map_err(|error| error.to_string())?;
             let arguments = vec![
                 "serve".into(),
@@ -137,7 +137,7 @@ impl Server {
                 program,
                 arguments,
                 settings,
-                home.join("log"),
+                base_dir.join("log"),
             )?);
         }
         Ok(nodes)

@@ -18,11 +18,11 @@ const DISKS: [(u64, bool); 3] = [(4, false), (10, false), (2, true)];
 const FEW_CONNECTIONS: usize = 16;
 
 pub(super) async fn slow_disk(bench: &mut Bench) -> Result<(), String> {
-    let home = bench.home("slow-disk");
-    let library = compile(&home)
+    let base_dir = bench.scenario_dir("slow-disk");
+    let library = compile(&base_dir)
         .map_err(|error| format!("failed to build the fsync delay library: {error}"))?;
     for (delay_ms, is_shared) in DISKS {
-        let control = home.join("control");
+        let control = base_dir.join("control");
         let delay_ns = Duration::from_millis(delay_ms).as_nanos() as i64;
         // The clock's offset, and the delay.
         let numbers = [0, delay_ns].map(i64::to_ne_bytes).concat();

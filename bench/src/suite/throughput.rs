@@ -106,7 +106,8 @@ pub(super) async fn latency(bench: &mut Bench) -> Result<(), String> {
     let reference = [bench.reference().await?];
     create(&node[0], "bench").await?;
     // Before the loads, while nothing else writes.
-    let sync = bare_sync(&bench.home("latency")).map_err(|error| format!("bare file: {error}"))?;
+    let sync =
+        bare_sync(&bench.scenario_dir("latency")).map_err(|error| format!("bare file: {error}"))?;
     let one_client = |plan: Plan| Plan {
         connections: 1,
         ..plan

@@ -13,7 +13,6 @@ mod doctor;
 mod document;
 mod error;
 mod functions;
-mod home;
 mod iam;
 mod import;
 mod kubernetes;
@@ -29,6 +28,7 @@ mod serve;
 mod sql;
 mod stacks;
 mod tiering;
+mod tilde_expansion;
 mod trace;
 mod video;
 mod view;
@@ -194,7 +194,7 @@ Examples:
 }
 
 fn main() -> ExitCode {
-    let outcome = match home::parse::<Cli>().command {
+    let outcome = match tilde_expansion::parse::<Cli>().command {
         Command::Serve(options) => return serve::run(options),
         Command::Reset(node) => run(reset::run(node)),
         Command::Cluster(command) => run(cluster::run(command)),

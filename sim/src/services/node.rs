@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use levada_broker::{Broker, HomeKind};
+use levada_broker::{Broker, OwnerKind};
 use levada_firehose::{Firehose, Stores};
 use levada_host::ports::Ports;
 use levada_host::trace::Rate;
@@ -161,10 +161,10 @@ impl Drop for Services {
     fn drop(&mut self) {
         self.save_drop_counters();
         // These RPC handlers and the broker refer to each other, and would outlive a simulated process.
-        for kind in [HomeKind::Functions, HomeKind::Metrics] {
+        for kind in [OwnerKind::Functions, OwnerKind::Metrics] {
             self.host
                 .broker()
-                .answer_at_home(kind, Arc::new(|_| Box::pin(std::future::pending())));
+                .set_owner_handler(kind, Arc::new(|_| Box::pin(std::future::pending())));
         }
     }
 }

@@ -57,8 +57,8 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
     let plain = clusters::levada(bench, "peers-bulk/levada").await?;
     let production = clusters::production(bench, "peers-bulk/production").await?;
     {
-        let nats = clusters::nats(&bench.home("peers-bulk/nats"), false)?;
-        let synced = clusters::nats(&bench.home("peers-bulk/nats-synced"), true)?;
+        let nats = clusters::nats(&bench.scenario_dir("peers-bulk/nats"), false)?;
+        let synced = clusters::nats(&bench.scenario_dir("peers-bulk/nats-synced"), true)?;
         let cases = [(&plain, 10), (&production, 10), (&nats, 1), (&synced, 1)];
         let cases = cases.map(|(cluster, batch)| Case {
             cluster,
@@ -68,7 +68,7 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
         });
         compare(bench, &cases, NATS_TARGET).await?;
     }
-    let kafka = clusters::kafka(&bench.home("peers-bulk/kafka"))?;
+    let kafka = clusters::kafka(&bench.scenario_dir("peers-bulk/kafka"))?;
     let cases = [
         (&plain, "kinesis"),
         (&production, "kinesis"),

@@ -27,20 +27,20 @@ pub(super) struct Cluster {
     _registry: Option<Server>,
 }
 
-pub(super) async fn levada(bench: &Bench, home: &str) -> Result<Cluster, String> {
+pub(super) async fn levada(bench: &Bench, base_dir: &str) -> Result<Cluster, String> {
     let version = version(Command::new(&bench.binary).arg("--version"))?;
     Ok(Cluster {
         name: format!("Levada {version}"),
         protocol: "sqs",
         is_synced: true,
-        nodes: bench.cluster(home).await?,
+        nodes: bench.cluster(base_dir).await?,
         _registry: None,
     })
 }
 
 /// Levada with signatures, TLS for clients and peers, and encryption at rest.
-pub(super) async fn production(bench: &Bench, home: &str) -> Result<Cluster, String> {
-    let certificate = written(&bench.home(home).join("certificate.pem"), "")?;
+pub(super) async fn production(bench: &Bench, base_dir: &str) -> Result<Cluster, String> {
+    let certificate = written(&bench.scenario_dir(base_dir).join("certificate.pem"), "")?;
     let key = certificate.replace("certificate.pem", "key.pem");
     let options = "req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=levada -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1,DNS:levada-peers";
     stdout_of(Command::new("openssl").args(options.split(' ')).args([
@@ -63,14 +63,14 @@ pub(super) async fn production(bench: &Bench, home: &str) -> Result<Cluster, Str
         protocol: "sqs",
         is_synced: true,
         nodes: bench
-            .cluster_with(home, &[&settings[..], &ROOT_SETTINGS].concat())
+            .cluster_with(base_dir, &[&settings[..], &ROOT_SETTINGS].concat())
             .await?,
         _registry: None,
     })
 }
 
 /// Three combined brokers and controllers, with the JVM options of Kafka's start script. Syncing is a setting of each topic.
-pub(super) fn kafka(home: &Path) -> Result<Cluster, String> {
+pub(super) fn kafka(base_dir: &Path) -> Result<Cluster, String> {
     let jars = format!("{}/*", program("KAFKA_JARS")?.display());
     let java =
         |arguments: &[&str]| stdout_of(Command::new("java").args(["-cp", &jars]).args(arguments));
@@ -82,7 +82,7 @@ pub(super) fn kafka(home: &Path) -> Result<Cluster, String> {
         .collect();
     let mut nodes = Vec::new();
     for (id, (client, controller)) in clients.iter().zip(&controllers).enumerate() {
-        let directory = home.join(id.to_string());
+        let directory = base_dir.join(id.to_string());
         let text = format!(
             "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={}\ncontroller.listener.names=CONTROLLER\n\
              listeners=PLAINTEXT://{client},CONTROLLER://{controller}\nlog.dirs={}/data\n\
@@ -158,7 +158,7 @@ fn addresses() -> Result<Vec<String>, String> {
     (0..NODES).map(|_| free_address()).collect()
 }
 
-pub(super) fn nats(home: &Path, is_synced: bool) -> Result<Cluster, String> {
+pub(super) fn nats(base_dir: &Path, is_synced: bool) -> Result<Cluster, String> {
     let program = program("NATS_SERVER_BIN")?;
     let version = version(Command::new(&program).arg("--version"))?;
     let (mode, sync) = if is_synced {
@@ -173,7 +173,7 @@ pub(super) fn nats(home: &Path, is_synced: bool) -> Result<Cluster, String> {
         .collect();
     let mut nodes = Vec::new();
     for (number, (client, route)) in clients.iter().zip(&routes).enumerate() {
-        let directory = home.join(number.to_string());
+        let directory = base_dir.join(number.to_string());
         let text = format!(
             "listen: \"{client}\"\nserver_name: n{number}\njetstream {{ store_dir: \"{}\", max_file_store: 20GB{sync} }}\ncluster {{ name: bench, listen: \"{route}\", routes: [{}] }}\n",
             directory.join("data").display(),
@@ -198,14 +198,20 @@ pub(super) fn nats(home: &Path, is_synced: bool) -> Result<Cluster, String> {
     })
 }
 
-pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
+pub(super) fn rabbitmq(base_dir: &Path) -> Result<Cluster, String> {
     let program = program("RABBITMQ_SERVER_BIN")?;
     // A separate port mapper: the machine's may be in use, and one that a node starts would outlive it.
     let registry = free_address()?;
     let port = |address: &str| address.rsplit(':').next().unwrap_or_default().to_owned();
-    written(&home.join("log"), "")?;
+    written(&base_dir.join("log"), "")?;
     let arguments = ["-address", "127.0.0.1", "-port", &port(&registry)].map(str::to_owned);
-    let registered = Server::foreign(&registry, Path::new("epmd"), arguments.into(), &[], home)?;
+    let registered = Server::foreign(
+        &registry,
+        Path::new("epmd"),
+        arguments.into(),
+        &[],
+        base_dir,
+    )?;
     let clients = addresses()?;
     let mut config = String::from("cluster_formation.peer_discovery_backend = classic_config\n");
     config += "distribution.listener.interface = 127.0.0.1\n";
@@ -215,7 +221,7 @@ pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
     }
     let mut nodes = Vec::new();
     for (number, client) in clients.iter().enumerate() {
-        let directory = home.join(number.to_string());
+        let directory = base_dir.join(number.to_string());
         let path = directory.join("rabbitmq.conf");
         let text = format!("{config}listeners.tcp.default = {client}\n");
         let file = written(&path, &text)?;
@@ -254,7 +260,7 @@ pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
         command.args(["--erlang-cookie", COOKIE, "-n", "bench0@localhost"]);
         command
             .env("ERL_EPMD_PORT", port(&registry))
-            .env("HOME", home);
+            .env("HOME", base_dir);
         command
     };
     // A quorum queue has replicas only on the nodes that have joined when it is declared.

@@ -110,9 +110,9 @@ async fn single_messages(bench: &mut Bench) -> Result<(), String> {
 async fn start(bench: &mut Bench) -> Result<Vec<Cluster>, String> {
     eprintln!("   starting the clusters");
     let peers = [
-        clusters::nats(&bench.home("peers/nats-synced"), true),
-        clusters::nats(&bench.home("peers/nats"), false),
-        clusters::rabbitmq(&bench.home("peers/rabbitmq")),
+        clusters::nats(&bench.scenario_dir("peers/nats-synced"), true),
+        clusters::nats(&bench.scenario_dir("peers/nats"), false),
+        clusters::rabbitmq(&bench.scenario_dir("peers/rabbitmq")),
     ];
     let mut started = vec![clusters::levada(bench, "peers/levada").await?];
     for peer in peers {

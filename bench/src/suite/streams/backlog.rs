@@ -40,7 +40,7 @@ const READ_BYTES: usize = 1 << 20;
 pub(in super::super) async fn backlog(bench: &mut Bench) -> Result<(), String> {
     let bytes = if bench.quick { BYTES_QUICK } else { BYTES };
     let mut node = [bench.node("streams-backlog").await?];
-    let blocks = bench.home("streams-backlog").join("data/blocks");
+    let blocks = bench.scenario_dir("streams-backlog").join("data/blocks");
     let shards = create(&node[0].http, "backlog", SHARDS).await?;
     let records = fill(bench, &node, bytes / super::super::MESSAGE_BYTES as u64).await?;
     for (encoding, name) in [(Encoding::Json, "JSON"), (Encoding::Cbor, "CBOR")] {

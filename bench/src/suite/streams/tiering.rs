@@ -37,7 +37,7 @@ pub(in super::super) async fn tiering(bench: &mut Bench) -> Result<(), String> {
     };
     let size = u64::from(outage::set("TIERING_MB", default_mb)?) * 1_000_000;
     let limit = size / SIZE_TO_LIMIT;
-    let store = SeaweedFs::start(&bench.home("tiering/s3")).await?;
+    let store = SeaweedFs::start(&bench.scenario_dir("tiering/s3")).await?;
     let mut node = [start_node(bench, &store, limit).await?];
     let shards = create(&node[0].http, "backlog", SHARDS).await?;
     let records = backlog::fill(bench, &node, size / MESSAGE_BYTES as u64).await?;

@@ -94,9 +94,9 @@ pub(super) fn run(options: Options, shutdown_max: Duration) -> Result<(), RunErr
 }
 
 fn default_cache() -> PathBuf {
-    let in_home = || PathBuf::from(variable("HOME").unwrap_or_default()).join(".cache");
+    let default_cache_dir = || PathBuf::from(variable("HOME").unwrap_or_default()).join(".cache");
     variable("XDG_CACHE_HOME")
-        .map_or_else(in_home, PathBuf::from)
+        .map_or_else(default_cache_dir, PathBuf::from)
         .join("levada/functions")
 }
 

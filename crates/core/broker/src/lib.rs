@@ -60,7 +60,9 @@ pub use resources::dropped_records::{
 pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
 pub use state::metadata_quota::Admission;
 pub use state::metric_samples::{Counted, CountedOf, DeliveredTo, Samples};
-pub use state::peer_handlers::{Channel, HomeAnswer, HomeKind, Listener, QueryHandler, QueryKind};
+pub use state::peer_handlers::{
+    Channel, Listener, OwnerHandler, OwnerKind, QueryHandler, QueryKind,
+};
 pub use state::queues::delivery_failures::DeliveryFailure;
 pub use state::shutdown::{Shutdown, WorkGuard};
 pub use state::streams::subscriptions::{SubscribeError, SubscriptionKey};

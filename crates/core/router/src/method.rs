@@ -54,7 +54,7 @@ pub const QUERY_TABLE: u32 = 91;
 /// Returns the size of a table.
 pub const TABLE_SIZE: u32 = 92;
 /// Calls the owner of in-memory state, which is the node that leads the state's partition.
-pub const HOME: u32 = 93;
+pub const CALL_OWNER: u32 = 93;
 /// A page of blobs.
 pub const LIST_BLOBS: u32 = 100;
 /// A chunk of a blob.

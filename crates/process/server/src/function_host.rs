@@ -71,7 +71,7 @@ async fn run_once(host: &Host, config: &Config, http: SocketAddr) -> io::Result<
     });
     // A development node uses the user's cache, so that downloaded SDKs outlive its directory.
     let has_user_cache = config.dev.is_enabled()
-        && std::env::var_os("HOME").is_some_and(|home| access(home, Access::WRITE_OK).is_ok());
+        && std::env::var_os("HOME").is_some_and(|dir| access(dir, Access::WRITE_OK).is_ok());
     let cache = (!has_user_cache).then(|| config.persistent_dir().join(DIRECTORY));
     let hidden = [config.persistent_dir()]
         .into_iter()

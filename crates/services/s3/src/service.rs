@@ -10,7 +10,7 @@ use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 use http::request::Parts;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
-use levada_broker::HomeKind;
+use levada_broker::OwnerKind;
 use levada_host::ports::Ports;
 use levada_host::prometheus::Page;
 use levada_host::tags::Taggable;
@@ -222,7 +222,7 @@ impl Service for S3 {
             ready(Bytes::new()).boxed()
         };
         host.broker()
-            .answer_at_home(HomeKind::Buckets, Arc::new(wake));
+            .set_owner_handler(OwnerKind::Buckets, Arc::new(wake));
     }
 
     /// Also runs with an external store, because this node can lead the buckets that other nodes serve.

@@ -14,7 +14,7 @@ pub(crate) use broadcast::reachable_peers;
 
 /// Registers the handlers of peer requests.
 pub(crate) fn register_hooks(hooks: &mut Hooks, state: &Arc<State>) {
-    owners::register_hooks(hooks, &state.homes);
+    owners::register_hooks(hooks, &state.owner_handlers);
     queries::register_hooks(hooks, state);
     broadcast::register_hooks(hooks, &state.listeners);
 }

@@ -14,7 +14,7 @@ use levada_types::{PartitionId, boxed};
 use tokio::time::Instant;
 
 use crate::broker::Broker;
-use crate::state::peer_handlers::{HomeAnswer, HomeKind, Homes};
+use crate::state::peer_handlers::{OwnerHandler, OwnerHandlers, OwnerKind};
 
 /// How long a call waits for the partition to have a leader.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
@@ -23,12 +23,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 impl Broker {
     /// Sets the handler for requests about the resources of a kind that this node owns.
-    pub fn answer_at_home(&self, kind: HomeKind, handler: HomeAnswer) {
-        self.state.homes.set(kind, handler);
+    pub fn set_owner_handler(&self, kind: OwnerKind, handler: OwnerHandler) {
+        self.state.owner_handlers.set(kind, handler);
     }
 
     /// The partition whose leader owns the resource with this name.
-    pub fn home_of(&self, name: &str) -> PartitionId {
+    pub fn owner_of(&self, name: &str) -> PartitionId {
         let partitions: Vec<u32> = self.router.open_partitions().iter().map(|p| p.0).collect();
         partition_of_group(name, &partitions).unwrap_or(PartitionId::CATALOG)
     }
@@ -39,9 +39,9 @@ impl Broker {
     /// # Errors
     /// The partition has no leader, or the leader failed before it responded.
     #[boxed]
-    pub async fn ask_home(
+    pub async fn call_owner(
         &self,
-        kind: HomeKind,
+        kind: OwnerKind,
         partition: PartitionId,
         body: Bytes,
         timeout: Duration,
@@ -55,7 +55,7 @@ impl Broker {
         while Instant::now() < deadline {
             let leader = route.leader();
             if leader == Some(self.router.node()) {
-                let handler = self.state.homes.get(kind as u8);
+                let handler = self.state.owner_handlers.get(kind as u8);
                 let handler = handler.ok_or(RouteError::Unavailable)?;
                 return Ok(handler(body).await);
             }
@@ -63,7 +63,7 @@ impl Broker {
             if let Some(peer) = peer {
                 let called = peer.call(
                     Class::Bulk,
-                    method::HOME,
+                    method::CALL_OWNER,
                     partition.0,
                     request.clone(),
                     timeout,
@@ -92,20 +92,24 @@ impl Broker {
 }
 
 /// Registers the handler of peers' calls to an owner.
-pub(super) fn register_hooks(hooks: &mut Hooks, homes: &Arc<Homes>) {
-    hooks.register_handler(method::HOME, homes, |router, homes, request| async move {
-        let mut body = request.body;
-        if body.is_empty() {
-            return Err(malformed(
-                "a request forwarded from another node has an empty body",
-            ));
-        }
-        let kind = body.split_to(1)[0];
-        // A node that is still starting has no handler yet, so the caller must retry.
-        let handler = homes.get(kind).ok_or_else(not_leader)?;
-        router
-            .leader_group_by_watch(request.partition)
-            .ok_or_else(not_leader)?;
-        Ok::<_, RemoteError>(handler(body).await)
-    });
+pub(super) fn register_hooks(hooks: &mut Hooks, handlers: &Arc<OwnerHandlers>) {
+    hooks.register_handler(
+        method::CALL_OWNER,
+        handlers,
+        |router, handlers, request| async move {
+            let mut body = request.body;
+            if body.is_empty() {
+                return Err(malformed(
+                    "a request forwarded from another node has an empty body",
+                ));
+            }
+            let kind = body.split_to(1)[0];
+            // A node that is still starting has no handler yet, so the caller must retry.
+            let handler = handlers.get(kind).ok_or_else(not_leader)?;
+            router
+                .leader_group_by_watch(request.partition)
+                .ok_or_else(not_leader)?;
+            Ok::<_, RemoteError>(handler(body).await)
+        },
+    );
 }

@@ -20,7 +20,7 @@ use levada_engine::Arrival;
 use levada_types::PartitionId;
 
 use self::metric_samples::Counts;
-use self::peer_handlers::{Homes, Listeners, QueryHandlers};
+use self::peer_handlers::{Listeners, OwnerHandlers, QueryHandlers};
 use self::row_cache::{Cached, OwnedName};
 use self::shutdown::Shutdown;
 use self::usage::LocalUsage;
@@ -36,7 +36,7 @@ pub struct State {
     pub(crate) tiering: tiering::State,
     pub(crate) scrub: scrub::State,
     pub(crate) topics: topics::State,
-    pub(crate) homes: Arc<Homes>,
+    pub(crate) owner_handlers: Arc<OwnerHandlers>,
     pub(crate) listeners: Listeners,
     pub(crate) query_handlers: QueryHandlers,
     pub(crate) counts: Counts,

@@ -9,12 +9,12 @@ use levada_router::method;
 use levada_types::NodeId;
 
 /// Handles a request about a resource that this node owns.
-pub type HomeAnswer = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
+pub type OwnerHandler = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
 
 /// A kind of state that has an owner node. The discriminant is the first byte of each request between nodes, so it must
 /// never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum HomeKind {
+pub enum OwnerKind {
     /// Lambda functions, by account, region and name.
     Functions = 1,
     /// CloudWatch metrics, which have one owner for the whole cluster.
@@ -27,15 +27,15 @@ pub enum HomeKind {
 
 /// The registered handler of each [`OwnerKind`].
 #[derive(Default)]
-pub(crate) struct Homes(RwLock<BTreeMap<u8, HomeAnswer>>);
+pub(crate) struct OwnerHandlers(RwLock<BTreeMap<u8, OwnerHandler>>);
 
-impl Homes {
-    pub(crate) fn set(&self, kind: HomeKind, handler: HomeAnswer) {
+impl OwnerHandlers {
+    pub(crate) fn set(&self, kind: OwnerKind, handler: OwnerHandler) {
         let mut handlers = self.0.write().unwrap_or_else(PoisonError::into_inner);
         handlers.insert(kind as u8, handler);
     }
 
-    pub(crate) fn get(&self, kind: u8) -> Option<HomeAnswer> {
+    pub(crate) fn get(&self, kind: u8) -> Option<OwnerHandler> {
         let handlers = self.0.read().unwrap_or_else(PoisonError::into_inner);
         handlers.get(&kind).cloned()
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_broker::{Broker, DropReason, HomeKind, RouteError};
+use levada_broker::{Broker, DropReason, OwnerKind, RouteError};
 use prost::Message as _;
 use thiserror::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -109,7 +109,7 @@ impl Metrics {
                 reply.encode_to_vec().into()
             })
         });
-        broker.answer_at_home(HomeKind::Metrics, handler);
+        broker.set_owner_handler(OwnerKind::Metrics, handler);
         metrics
     }
 
@@ -139,11 +139,11 @@ impl Metrics {
     }
 
     pub(crate) fn is_owner(&self) -> bool {
-        self.broker.is_leader_of(self.broker.home_of(OWNER_KEY))
+        self.broker.is_leader_of(self.broker.owner_of(OWNER_KEY))
     }
 
     pub(crate) async fn becomes_owner(&self, within: Duration) -> bool {
-        let leading = self.broker.until_leading(self.broker.home_of(OWNER_KEY));
+        let leading = self.broker.until_leading(self.broker.owner_of(OWNER_KEY));
         tokio::time::timeout(within, leading).await.is_ok()
     }
 
@@ -297,11 +297,11 @@ impl Metrics {
         let reply = if self.is_owner() {
             self.owner.handle(request).await
         } else {
-            let owner = self.broker.home_of(OWNER_KEY);
+            let owner = self.broker.owner_of(OWNER_KEY);
             let body = request.encode_to_vec().into();
             let reply = self
                 .broker
-                .ask_home(HomeKind::Metrics, owner, body, RPC_TIMEOUT);
+                .call_owner(OwnerKind::Metrics, owner, body, RPC_TIMEOUT);
             Reply::decode(reply.await?)
                 .map_err(|error| RouteError::Unreadable(error.to_string()))?
         };

@@ -5,7 +5,7 @@ use std::future::ready;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use levada_broker::{Broker, HomeKind};
+use levada_broker::{Broker, OwnerKind};
 use levada_host::delivery::{DeliveryError, ErrorKind};
 use tokio::time::{Instant, sleep};
 
@@ -33,8 +33,8 @@ impl StartTimes {
 /// Handles the reservations of all nodes for the destinations that this node owns.
 pub(crate) fn serve(broker: &Broker) {
     let times = Mutex::new(StartTimes::default());
-    broker.answer_at_home(
-        HomeKind::RateLimits,
+    broker.set_owner_handler(
+        OwnerKind::RateLimits,
         Arc::new(move |request| {
             let mut times = times.lock().unwrap_or_else(PoisonError::into_inner);
             let wait = serde_json::from_slice(&request)
@@ -52,9 +52,9 @@ pub(super) async fn acquire(
 ) -> Result<(), DeliveryError> {
     let request = serde_json::to_vec(&(&destination.arn, destination.rate())).unwrap_or_default();
     let response = broker
-        .ask_home(
-            HomeKind::RateLimits,
-            broker.home_of(&destination.arn),
+        .call_owner(
+            OwnerKind::RateLimits,
+            broker.owner_of(&destination.arn),
             request.into(),
             RPC_TIMEOUT,
         )

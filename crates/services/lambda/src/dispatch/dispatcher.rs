@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_broker::{Broker, HomeKind, RouteError};
+use levada_broker::{Broker, OwnerKind, RouteError};
 use levada_host::Host;
 use levada_types::AccountId;
 use levada_wire::lambda::COLD_START_MAX;
@@ -111,7 +111,7 @@ impl Dispatcher {
                 }
             })
         });
-        broker.answer_at_home(HomeKind::Functions, handle_peer);
+        broker.set_owner_handler(OwnerKind::Functions, handle_peer);
         dispatcher
     }
 
@@ -185,7 +185,7 @@ impl Dispatcher {
 
     /// Whether this node owns the function.
     pub(crate) fn is_local(&self, key: &str) -> bool {
-        self.broker.is_leader_of(self.broker.home_of(key))
+        self.broker.is_leader_of(self.broker.owner_of(key))
     }
 
     /// Whether a job that was just assigned to a worker of `group` may be tagged from the local catalog. A function host selects
@@ -430,10 +430,10 @@ async fn call(
     request: Request,
     duration: Duration,
 ) -> Result<Response, RouteError> {
-    let owner = broker.home_of(key);
+    let owner = broker.owner_of(key);
     let body = request.encode_to_vec().into();
     let response = broker
-        .ask_home(HomeKind::Functions, owner, body, duration + RPC_GRACE)
+        .call_owner(OwnerKind::Functions, owner, body, duration + RPC_GRACE)
         .await?;
     Response::decode(response).map_err(|error| RouteError::Unreadable(error.to_string()))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use levada_broker::HomeKind;
+use levada_broker::OwnerKind;
 use levada_engine::proto::{BlobCondition, BlobWrite};
 use levada_host::{Caller, Host};
 use tokio::time::timeout;
@@ -135,8 +135,8 @@ impl<'a> Transaction<'a> {
             trace.record(&self.notifications);
         }
         if self.has_events {
-            let wake = broker.ask_home(
-                HomeKind::Buckets,
+            let wake = broker.call_owner(
+                OwnerKind::Buckets,
                 store.partition(),
                 self.bucket.name().to_owned().into(),
                 WAKE_TIMEOUT,

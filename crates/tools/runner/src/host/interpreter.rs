@@ -67,8 +67,12 @@ impl Language {
             ],
             Self::Node => vec![format!("node{version}"), "node".into(), "nodejs".into()],
             Self::Java => {
-                let in_home = std::env::var("JAVA_HOME").map(|home| format!("{home}/bin/java"));
-                in_home.into_iter().chain(["java".into()]).collect()
+                let java_home_program =
+                    std::env::var("JAVA_HOME").map(|home| format!("{home}/bin/java"));
+                java_home_program
+                    .into_iter()
+                    .chain(["java".into()])
+                    .collect()
             }
         }
     }

@@ -367,7 +367,7 @@ impl Machine {
         let log = lock(&process.stores)
             .as_ref()
             .map(|(log, _)| Arc::downgrade(log));
-        self.disk.forget();
+        self.disk.ignore_writes();
         let Process {
             runtime,
             slot,

@@ -102,7 +102,7 @@ async fn each_node(
 ) -> Result<Vec<Duration>, String> {
     let mut longest = vec![Duration::ZERO; watches.len()];
     for (index, node) in nodes.iter_mut().enumerate() {
-        watches.iter().for_each(|watch| watch.forget());
+        watches.iter().for_each(|watch| watch.reset());
         node.signal(signal)?;
         tokio::time::sleep(bench.seconds(6, 3)).await;
         let gaps: Vec<Duration> = watches.iter().map(|watch| watch.longest()).collect();
@@ -205,7 +205,7 @@ impl Watch {
     }
 
     /// Resets the longest gaps. The time of the last acknowledgement stays, because the current gap starts there.
-    fn forget(&self) {
+    fn reset(&self) {
         (0..CLIENTS).for_each(|index| self.gap(index).longest = Duration::ZERO);
     }
 
@@ -227,7 +227,7 @@ mod tests {
     fn longest_gap_includes_an_ongoing_one() {
         let watch = Watch::new();
         (0..CLIENTS).for_each(|index| watch.acknowledge(index));
-        watch.forget();
+        watch.reset();
         let long_ago = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
         watch.gap(3).last = long_ago;
         assert!(watch.longest() >= Duration::from_secs(2));
@@ -236,7 +236,7 @@ mod tests {
             watch.longest() >= Duration::from_secs(2),
             "a completed gap still counts"
         );
-        watch.forget();
+        watch.reset();
         assert!(watch.longest() < Duration::from_secs(1));
     }
 }

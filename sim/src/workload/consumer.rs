@@ -16,7 +16,7 @@ const VISIBILITY_MS: u64 = 2_000;
 const WAIT_MS_MAX: u64 = 400;
 const THINKING_MS_MAX: u64 = 60;
 /// The shares of received batches that are abandoned and that are released, per thousand.
-const FORGOTTEN_PER_MILLE: u64 = 150;
+const ABANDONED_PER_MILLE: u64 = 150;
 const PUT_BACK_PER_MILLE: u64 = 100;
 /// How often to check whether draining has started.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,7 +38,7 @@ pub(super) async fn run(shared: Arc<Shared>, plan: Plan, queue: Arc<Queue>, mut 
         tokio::time::sleep(Duration::from_millis(thinking)).await;
         let draining = shared.drains();
         let (deliveries, until) = (deliveries.deliveries, deliveries.until_ms);
-        if !draining && random.per_mille(FORGOTTEN_PER_MILLE) {
+        if !draining && random.per_mille(ABANDONED_PER_MILLE) {
             continue;
         }
         if !draining && random.per_mille(PUT_BACK_PER_MILLE) {

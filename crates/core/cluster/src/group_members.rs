@@ -129,7 +129,7 @@ struct Step {
     /// The node to add as a learner.
     learns: Option<NodeId>,
     /// The learner to remove.
-    is_forgotten: Option<NodeId>,
+    remove_learner: Option<NodeId>,
 }
 
 /// The labels appear in the log, so they are independent of the field names.
@@ -139,7 +139,7 @@ impl fmt::Debug for Step {
             .field("goes", &self.goes)
             .field("comes", &self.comes)
             .field("learns", &self.learns)
-            .field("is_forgotten", &self.is_forgotten)
+            .field("is_forgotten", &self.remove_learner)
             .finish()
     }
 }
@@ -177,11 +177,11 @@ fn step_to_all(router: &Router, status: &GroupStatus, members: &BTreeMap<NodeId,
         !status.voters.contains(node) && !is_leaving(node) && is_alone(node, address)
     });
     // A learner that is not a member died before it was promoted. A membership change would wait for it forever.
-    let is_forgotten = status.learners.iter().find(|n| !members.contains_key(n));
+    let remove_learner = status.learners.iter().find(|n| !members.contains_key(n));
     Step {
         goes: goes.copied(),
         comes: comes.map(|(node, _)| *node),
-        is_forgotten: is_forgotten.copied(),
+        remove_learner: remove_learner.copied(),
         ..Step::default()
     }
 }
@@ -206,7 +206,7 @@ fn step_to_set(
     let is_catalog = status.partition == PartitionId::CATALOG;
     let may_learn =
         |node: &NodeId| nodes.contains(node) || (is_catalog && members.contains_key(node));
-    let is_forgotten = status.learners.iter().find(|node| !may_learn(node));
+    let remove_learner = status.learners.iter().find(|node| !may_learn(node));
     // Waiting for an unreachable learner must not block a change of the voters.
     let can_wait_for = |node: &NodeId| comes.is_none() || router.is_healthy(Some(*node));
     Step {
@@ -214,7 +214,7 @@ fn step_to_set(
         comes,
         learns: learner(status, members, status.partition)
             .filter(|n| Some(*n) != comes && can_wait_for(n)),
-        is_forgotten: is_forgotten.copied(),
+        remove_learner: remove_learner.copied(),
     }
 }
 
@@ -251,8 +251,8 @@ async fn carry_out(
 ) -> Result<(), ProposeError> {
     let partition = group.id();
     // First, so that the target of a cancelled move stops receiving data.
-    if let Some(node) = step.is_forgotten {
-        group.forget_learner(node).await?;
+    if let Some(node) = step.remove_learner {
+        group.remove_learner(node).await?;
     }
     for new in step.learns.iter().chain(&step.comes) {
         if let Some(address) = members.get(new) {

@@ -50,7 +50,7 @@ pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
             // A removed node may still have to vote on its own removal in some groups.
             let stays = members.values().any(|at| at == address) || is_in_a_group(&router, address);
             if !stays {
-                router.members().peers().forget(address);
+                router.members().peers().remove(address);
             }
             stays
         });

@@ -1130,7 +1130,7 @@ pub struct Replay {
     pub through: u64,
     /// removes the replay, because the subscription was deleted
     #[prost(bool, tag = "8")]
-    pub forget: bool,
+    pub remove: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplayedMessage {

@@ -118,7 +118,7 @@ impl FifoQueue {
         context: &mut CommandContext<'_>,
         receive: &Receive,
     ) -> Received {
-        self.attempts.forget(context.at);
+        self.attempts.evict_expired(context.at);
         let default_ms = context.config.visibility_timeout_ms;
         let visibility_ms = receive.visibility_timeout_ms.unwrap_or(default_ms);
         let visible_at = context.at.plus_millis(visibility_ms.min(CLAIM_MS_MAX));
@@ -383,8 +383,8 @@ impl FifoQueue {
 
     /// Ends the claims, delays and retentions due by `context.at`, and evicts old deduplication IDs and attempts.
     pub(crate) fn advance(&mut self, context: &mut CommandContext<'_>) {
-        self.deduplication.forget(context.at);
-        self.attempts.forget(context.at);
+        self.deduplication.evict_expired(context.at);
+        self.attempts.evict_expired(context.at);
         // Retention before claims, so that an expired message does not return to its group.
         if let Some(through) = context
             .log

@@ -25,7 +25,7 @@ const OUTCOME_BYTES: usize = 32;
 struct Lane {
     last_at: Timestamp,
     /// Every sequence number up to this one was applied, and its outcomes were evicted.
-    forgotten_through: u64,
+    evicted_through: u64,
     /// The encoded outcomes by sequence number, each with a length prefix.
     outcomes: BTreeMap<u64, Bytes>,
 }
@@ -72,11 +72,11 @@ impl ProposalDedup {
         lane.last_at = at;
         // A proposer cannot acknowledge the proposal that it is sending.
         let acknowledged_through = acknowledged_through.min(sequence.saturating_sub(1));
-        if acknowledged_through > lane.forgotten_through {
-            lane.forgotten_through = acknowledged_through;
+        if acknowledged_through > lane.evicted_through {
+            lane.evicted_through = acknowledged_through;
             lane.outcomes = lane.outcomes.split_off(&(acknowledged_through + 1));
         }
-        if sequence <= lane.forgotten_through {
+        if sequence <= lane.evicted_through {
             return Seen::Before(Vec::new());
         }
         match lane.outcomes.get(&sequence) {
@@ -94,7 +94,7 @@ impl ProposalDedup {
         if lane.outcomes.len() > OUTCOMES_PER_PROPOSER_MAX
             && let Some((oldest, _)) = lane.outcomes.pop_first()
         {
-            lane.forgotten_through = lane.forgotten_through.max(oldest);
+            lane.evicted_through = lane.evicted_through.max(oldest);
         }
     }
 
@@ -102,7 +102,7 @@ impl ProposalDedup {
         for (origin, lane) in &self.lanes {
             let mut w = Writer::default();
             w.time(lane.last_at);
-            w.u64(lane.forgotten_through);
+            w.u64(lane.evicted_through);
             rows.put(Table::Lane, &origin.to_be_bytes(), w.finish());
             for (sequence, encoded) in &lane.outcomes {
                 let mut key = [0; 16];
@@ -125,7 +125,7 @@ impl ProposalDedup {
         if table == Table::Lane {
             let mut r = Reader::new(value, "lane");
             lane.last_at = r.time()?;
-            lane.forgotten_through = r.u64()?;
+            lane.evicted_through = r.u64()?;
             self.idle.insert((lane.last_at, origin));
         } else {
             let sequence = u64::from_be_bytes(key_field(key, 8, "lane")?);

@@ -289,11 +289,11 @@ impl StandardQueue {
         let before = total(self.counts());
         if let Some(through) = context.log.expired_through(context.at, retention_ms) {
             let from = context.log.expire_through(through, context.effects);
-            self.forget_through(context, through, from);
+            self.remove_through(context, through, from);
         }
         while let Some(run) = self.send_times.pop_expired(context.at, retention_ms) {
             for position in run.first..run.end {
-                self.forget(context, position, run.tenant);
+                self.remove_message(context, position, run.tenant);
             }
         }
         self.send_times.trim(context.log.first_live_from());
@@ -302,7 +302,7 @@ impl StandardQueue {
     }
 
     /// Removes every message up to `through`. If `from` is set, also marks the positions from `from` on as dead.
-    fn forget_through(
+    fn remove_through(
         &mut self,
         context: &mut CommandContext<'_>,
         through: u64,
@@ -328,7 +328,12 @@ impl StandardQueue {
     }
 
     /// Removes one message, if the queue has it.
-    fn forget(&mut self, context: &mut CommandContext<'_>, position: u64, tenant: TenantId) {
+    fn remove_message(
+        &mut self,
+        context: &mut CommandContext<'_>,
+        position: u64,
+        tenant: TenantId,
+    ) {
         if self.end_claim(context, position) || self.tenants.remove(tenant, position) {
             context.mark_dead(position);
         }

@@ -141,7 +141,7 @@ impl Topic {
         message: PublishedMessage,
         out: &mut Out<'_>,
     ) -> Published {
-        self.deduplication.forget(at);
+        self.deduplication.evict_expired(at);
         let scope = self.config.deduplicate_by_group.then_some(&*message.group);
         let key = dedup::key_of(&message.deduplication, scope).filter(|_| self.config.fifo);
         let across_scopes = format.deduplicates_topics_across_scopes();
@@ -257,7 +257,7 @@ impl Topic {
 
     /// Starts a replay, or executes its next step.
     pub(crate) fn replay(&mut self, c: Replay, out: &mut Out<'_>) -> ReplayOutcome {
-        if c.forget {
+        if c.remove {
             self.replays.remove(&c.subscription);
         }
         let end = self.log.next_position();
@@ -270,7 +270,7 @@ impl Topic {
             Some(known) if known.replay == c.replay => known,
             Some(known) if known.replay > c.replay => return not_started,
             before => {
-                if c.start_at.is_none() || c.forget || !self.archives() {
+                if c.start_at.is_none() || c.remove || !self.archives() {
                     return not_started;
                 }
                 self.start_replay(before, c.replay)
@@ -309,7 +309,7 @@ impl Topic {
 
     /// Evicts old deduplication IDs, and expires archived messages whose retention has ended.
     pub(crate) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
-        self.deduplication.forget(at);
+        self.deduplication.evict_expired(at);
         if !self.archives() {
             return;
         }

@@ -116,7 +116,7 @@ impl Peers {
 
     /// Closes the connection to `address`. Its calls and streams fail as if the link had broken, and remaining handles
     /// report the peer as unreachable.
-    pub fn forget(&self, address: &str) {
+    pub fn remove(&self, address: &str) {
         let peer = self.lock().remove(address);
         if let Some(manager) = peer.as_ref().and_then(|peer| peer.inner.manager.get()) {
             manager.abort();

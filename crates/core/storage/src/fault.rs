@@ -168,7 +168,7 @@ impl FaultDisk {
 
     /// Ignores all further changes and reports success, so that a store's destructors do not fail after a power cut.
     /// Call it before dropping the store, and before [`Self::restore`].
-    pub fn forget(&self) {
+    pub fn ignore_writes(&self) {
         lock(&self.state).power = Power::Gone;
     }
 

@@ -26,7 +26,7 @@ impl Transaction<'_> {
         }
         let mut settings = self.account_settings();
         if let Some(old) = settings.alias.replace(alias.to_owned()) {
-            self.forget_alias(&old);
+            self.remove_alias(&old);
         }
         self.put(alias, &AccountAlias { account });
         self.put(SETTINGS, &settings);
@@ -43,12 +43,12 @@ impl Transaction<'_> {
             let message = format!("The account alias {alias} cannot be found.");
             return Err(IdentityError::new(Kind::NoSuchEntity, message));
         }
-        self.forget_alias(alias);
+        self.remove_alias(alias);
         self.put(SETTINGS, &settings);
         Ok(())
     }
 
-    fn forget_alias(&mut self, alias: &str) {
+    fn remove_alias(&mut self, alias: &str) {
         if self.find::<AccountAlias>(alias).is_some() {
             self.remove::<AccountAlias>(alias);
         }

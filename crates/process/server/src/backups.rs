@@ -29,7 +29,7 @@ pub(crate) async fn operate(
         // Sent by 0.2.0 clients. A cut needs no hold.
         "backup/hold" => {}
         "backup/complete" => operator.record_backup(parse(name, body)?).await?,
-        "backup/forget" => operator.forget_backups().await?,
+        "backup/forget" => operator.clear_backup_history().await?,
         _ => return Ok(None),
     }
     Ok(Some(AdminResponse::json(200, &document)))

@@ -24,11 +24,11 @@ impl Invariant for Subscribed {
 
     fn end(&mut self) -> Verdict {
         let arrived = &self.history.arrived;
-        let mut forgotten = self
+        let mut missing = self
             .history
             .promised()
             .filter(|(number, subscription, _)| !arrived.contains(&(*number, *subscription)));
-        forgotten
+        missing
             .next()
             .map_or(Ok(()), |(number, subscription, life)| {
                 Err(format!(

@@ -16,7 +16,7 @@ const VISIBILITY_MS: u64 = 2_000;
 /// The maximum delay after an empty receive, in milliseconds.
 const PAUSE_MS_MAX: u64 = 150;
 /// The share of received batches that are abandoned during the faults, per thousand.
-const FORGOTTEN_PER_MILLE: u64 = 100;
+const ABANDONED_PER_MILLE: u64 = 100;
 
 /// Runs forever.
 pub(super) async fn run(
@@ -61,7 +61,7 @@ async fn take(
         queue: name,
         arrivals: received.messages.iter().map(arrival).collect(),
     }));
-    if !shared.drains() && random.per_mille(FORGOTTEN_PER_MILLE) {
+    if !shared.drains() && random.per_mille(ABANDONED_PER_MILLE) {
         return true;
     }
     let receipts: Vec<_> = received.messages.iter().map(|m| m.receipt).collect();

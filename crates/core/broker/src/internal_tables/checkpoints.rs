@@ -61,7 +61,7 @@ impl Broker {
 
     /// Deletes the checkpoints of a reader that have these names.
     #[boxed]
-    pub async fn forget_checkpoints(
+    pub async fn remove_named_checkpoints(
         &self,
         reader: &str,
         names: &[String],

@@ -71,7 +71,7 @@ impl Watch {
     }
 
     /// Drops all samples. It is called while this node does not lead the catalog.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.measured_at = None;
         self.samples.clear();
     }

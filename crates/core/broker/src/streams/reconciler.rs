@@ -55,7 +55,7 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
                 }
             }
         } else {
-            watch.forget();
+            watch.clear();
         }
     }
 }

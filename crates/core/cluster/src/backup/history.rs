@@ -91,7 +91,7 @@ impl Operator {
 
     /// Deletes the records of complete backups.
     #[boxed]
-    pub async fn forget_backups(&self) -> Result<(), OperationError> {
+    pub async fn clear_backup_history(&self) -> Result<(), OperationError> {
         self.set_backup_values(KINDS.map(|kind| write(kind.name(), None)).into())
             .await
     }

@@ -257,7 +257,7 @@ impl Catalog {
         effects: &mut Effects,
     ) -> proto::CatalogOutcome {
         use proto::catalog::Kind;
-        self.forget_deleted_names(at);
+        self.release_deleted_names(at);
         let row = command
             .kind
             .as_ref()

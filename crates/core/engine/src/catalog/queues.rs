@@ -191,7 +191,7 @@ impl Catalog {
     }
 
     /// Releases the names of queues that were deleted at least a minute ago, so that they can be reused.
-    pub(super) fn forget_deleted_names(&mut self, at: Timestamp) {
+    pub(super) fn release_deleted_names(&mut self, at: Timestamp) {
         while let Some((deleted_at, _)) = self.deleted_by_time.first()
             && at.millis_since(*deleted_at) >= limits::DELETED_NAME_REUSE_MS
         {

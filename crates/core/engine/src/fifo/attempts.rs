@@ -58,7 +58,7 @@ impl Attempts {
     }
 
     /// Evicts the attempts that are at least five minutes old.
-    pub(super) fn forget(&mut self, at: Timestamp) {
+    pub(super) fn evict_expired(&mut self, at: Timestamp) {
         while let Some((first_at, key)) = self.by_time.first().copied()
             && at.millis_since(first_at) >= limits::DEDUPLICATION_WINDOW_MS
         {

@@ -149,7 +149,7 @@ impl Deduplication {
     }
 
     /// Evicts the entries that are at least five minutes old.
-    pub(crate) fn forget(&mut self, at: Timestamp) {
+    pub(crate) fn evict_expired(&mut self, at: Timestamp) {
         let old = |moment: &Moment| at.millis_since(moment.at) >= limits::DEDUPLICATION_WINDOW_MS;
         if self.moments.back().is_some_and(old) {
             *self = Self::default(); // also frees the memory
@@ -157,12 +157,12 @@ impl Deduplication {
         }
         while let Some(moment) = self.moments.pop_front_if(|moment| old(moment)) {
             for _ in 0..moment.sends {
-                self.forget_first();
+                self.evict_oldest();
             }
         }
     }
 
-    fn forget_first(&mut self) {
+    fn evict_oldest(&mut self) {
         let Some(entry) = self.entries.pop_front() else {
             return;
         };
@@ -247,9 +247,9 @@ mod tests {
             message_id: [1; 16],
         };
         table.insert(Timestamp::from_millis(1_000), [9; 16], first);
-        table.forget(Timestamp::from_millis(300_999));
+        table.evict_expired(Timestamp::from_millis(300_999));
         assert_eq!(table.first(&[9; 16]), Some(first));
-        table.forget(Timestamp::from_millis(301_000));
+        table.evict_expired(Timestamp::from_millis(301_000));
         assert_eq!(table.first(&[9; 16]), None);
     }
 
@@ -262,7 +262,7 @@ mod tests {
         let key = |n: u64| u128::from(n).to_be_bytes();
         for n in 0..2_000 {
             let at = Timestamp::from_millis(n * 1_000);
-            table.forget(at);
+            table.evict_expired(at);
             table.insert(
                 at,
                 key(n),
@@ -280,7 +280,7 @@ mod tests {
             assert_eq!(table.numbers.len() as u64, n - oldest + 1);
         }
         assert_eq!(table.iter().count(), 300);
-        table.forget(Timestamp::from_millis(10_000_000));
+        table.evict_expired(Timestamp::from_millis(10_000_000));
         assert_eq!(
             (table.iter().count(), table.numbers.len(), table.last_end()),
             (0, 0, None)

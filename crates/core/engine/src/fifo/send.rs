@@ -11,7 +11,7 @@ use crate::proto::{NewMessage, QueueConfig, Record, Sent};
 impl FifoQueue {
     /// Adds one message, or returns the one that it duplicates.
     pub(crate) fn send(&mut self, context: &mut CommandContext<'_>, message: NewMessage) -> Sent {
-        self.deduplication.forget(context.at);
+        self.deduplication.evict_expired(context.at);
         let by_group = context.config.deduplicate_by_group;
         let across_scopes = context.format.deduplicates_across_scopes();
         let (id, group) = (&message.deduplication[..], message.group.as_str());
@@ -61,7 +61,7 @@ impl FifoQueue {
         id: &[u8],
         token: u64,
     ) -> Option<Sent> {
-        self.deduplication.forget(at);
+        self.deduplication.evict_expired(at);
         let key = key_of(id, None)?;
         match self.deduplication.first(&key) {
             Some(first) if !config.deduplicate_by_group => Some(duplicate_of(first)),

@@ -119,7 +119,7 @@ impl Records {
     }
 
     /// Removes a claimed or returned record.
-    fn forget(&mut self, position: u64) {
+    fn remove_received(&mut self, position: u64) {
         if let Some(claim) = self.claims.remove(&position) {
             self.timers.remove(&(claim.visible_at, position));
         }
@@ -153,7 +153,7 @@ impl Records {
         let received: Vec<u64> = claimed.chain(returned).collect();
         count += received.len() as u64;
         for position in received {
-            self.forget(position);
+            self.remove_received(position);
         }
         count
     }
@@ -210,8 +210,8 @@ impl ShardQueue {
     pub(crate) fn discard(&mut self, positions: std::ops::Range<u64>) {
         for position in positions {
             self.live.untouched.remove(position);
-            self.live.forget(position);
-            self.dead.forget(position);
+            self.live.remove_received(position);
+            self.dead.remove_received(position);
         }
     }
 
@@ -312,7 +312,7 @@ impl ShardQueue {
         let position = receipt.position;
         match self.side(side).history(position) {
             Some(history) if history.accepts(receipt) => {
-                self.side(side).forget(position);
+                self.side(side).remove_received(position);
                 DeleteResult::Deleted
             }
             None if is_there && !self.live.holds(position) && !self.dead.holds(position) => {
@@ -358,7 +358,7 @@ impl ShardQueue {
         let position = receipt.position;
         let dead = self.dead.history(position);
         if let Some(history) = dead.filter(|history| history.accepts(receipt)) {
-            self.dead.forget(position);
+            self.dead.remove_received(position);
             let history = ReceiveHistory {
                 restored_generation: history.generation,
                 ..history

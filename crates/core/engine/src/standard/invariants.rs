@@ -41,7 +41,7 @@ enum Step {
     },
     Ship,
     /// Releases outbox items that were never shipped.
-    Forget,
+    ReleaseUnshipped,
     Pass {
         ms: u64,
     },
@@ -61,7 +61,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (position(), 0..3_u32).prop_map(|(position, generation)| Step::MoveOut { position, generation }),
         2 => (position(), prop_oneof![Just(0), Just(DLQ.0)]).prop_map(|(position, to_queue)| Step::Remove { position, to_queue }),
         2 => Just(Step::Ship),
-        1 => Just(Step::Forget),
+        1 => Just(Step::ReleaseUnshipped),
         4 => prop_oneof![0..3_000_u64, 0..70_000_u64].prop_map(|ms| Step::Pass { ms }),
         1 => Just(Step::Purge),
     ]
@@ -122,7 +122,7 @@ impl Rig {
             }
             Step::Ship if self.p.outbox_len(HOME) > 0 => self.ship(),
             Step::Ship => {}
-            Step::Forget => {
+            Step::ReleaseUnshipped => {
                 let delivered = Delivered {
                     destination: HOME.0,
                     through: 1_000_000,

@@ -223,7 +223,7 @@ impl TenantQueues {
             *in_flight += u64::from(popped.is_some());
             popped
         })??;
-        self.forget_returned(position);
+        self.unindex_returned(position);
         Some(Picked {
             position,
             tenant,
@@ -289,7 +289,7 @@ impl TenantQueues {
         let removed = self.change(tenant, |ready, _, _| {
             ready.returned.remove(position).is_some()
         });
-        self.forget_returned(position);
+        self.unindex_returned(position);
         removed.unwrap_or(false)
     }
 
@@ -309,7 +309,7 @@ impl TenantQueues {
     pub(super) fn remove(&mut self, tenant: TenantId, position: u64) -> bool {
         let removed = self.change(tenant, |ready, _, _| ready.remove(position));
         if removed == Some(true) {
-            self.forget_returned(position);
+            self.unindex_returned(position);
         }
         removed.unwrap_or(false)
     }
@@ -435,7 +435,7 @@ impl TenantQueues {
         found.copied().unwrap_or(UNGROUPED)
     }
 
-    fn forget_returned(&mut self, position: u64) {
+    fn unindex_returned(&mut self, position: u64) {
         if let Some(grouped) = &mut self.grouped {
             grouped.of_returned.remove(&position);
         }

@@ -139,7 +139,7 @@ impl Group {
 
     /// Removes a learner. Leader only.
     #[boxed]
-    pub async fn forget_learner(&self, node: NodeId) -> Result<(), ProposeError> {
+    pub async fn remove_learner(&self, node: NodeId) -> Result<(), ProposeError> {
         let nodes = BTreeSet::from([node.0]);
         self.raft
             .change_membership(ChangeMembers::RemoveNodes(nodes), false)

@@ -142,11 +142,11 @@ async fn removing_a_peer_fails_its_calls() {
     let address = node.addr.to_string();
     let peer = peers.get(&address);
     let stalled = peer.call(Class::Raft, STALL, 0, Bytes::new(), PATIENCE);
-    let forget = async {
+    let remove = async {
         handler.until_stalled(1).await;
-        peers.forget(&address);
+        peers.remove(&address);
     };
-    let (response, ()) = tokio::join!(stalled, forget);
+    let (response, ()) = tokio::join!(stalled, remove);
     assert_eq!(response, Err(CallError::Unreachable { sent: true }));
     until_state(&peer, PeerState::Unreachable).await;
     handler.until_stalled(0).await;

@@ -128,7 +128,7 @@ impl Index {
         self.uncount(id);
         let (mut older, mut pins) = (Vec::new(), 0);
         if let Some(mut old) = self.blocks.remove(&id) {
-            self.forget_memory(&old);
+            self.release_memory(&old);
             older = std::mem::take(&mut old.older);
             older.extend(old.location);
             pins = old.pins;
@@ -213,7 +213,7 @@ impl Index {
 
     fn remove(&mut self, id: BlockId) {
         if let Some(block) = self.blocks.remove(&id) {
-            self.forget_memory(&block);
+            self.release_memory(&block);
             for location in block.older.iter().chain(&block.location) {
                 self.release_location(location);
             }
@@ -221,7 +221,7 @@ impl Index {
     }
 
     /// Subtracts a removed block from the memory accounting.
-    fn forget_memory(&mut self, block: &Block) {
+    fn release_memory(&mut self, block: &Block) {
         self.backlog.remove(&block.put);
         let counted = match block.location {
             Some(_) => self

@@ -171,7 +171,7 @@ fn open_at_last(path: &Path, disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> L
 fn crash(mut log: LogStore, disk: &FaultDisk) {
     disk.cut_power();
     log.stop();
-    disk.forget();
+    disk.ignore_writes();
     drop(log);
     disk.restore().unwrap();
 }

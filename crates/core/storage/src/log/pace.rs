@@ -23,7 +23,7 @@ const WAITING_BYTES_MAX: usize = 512 * 1024;
 /// The maximum linger time, however slow the disk is, because votes and heartbeats may be queued behind it.
 const WAIT_MAX: Duration = Duration::from_millis(20);
 /// A partition's write pattern is evicted after it has been idle for this many sync durations.
-const FORGET_SYNCS: u32 = 8;
+const EVICT_AFTER_SYNCS: u32 = 8;
 
 /// A shared flag that says whether a log's disk is currently slow. Clones do not keep the log open.
 #[derive(Clone, Debug, Default)]
@@ -105,7 +105,7 @@ impl Pace {
             }
         }
         self.habits
-            .retain(|_, habit| now - habit.completed_at < FORGET_SYNCS * sync);
+            .retain(|_, habit| now - habit.completed_at < EVICT_AFTER_SYNCS * sync);
         self.until = Some(now + sync.min(WAIT_MAX));
     }
 
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn idle_partition_is_awaited_once_and_then_evicted() {
         let (mut pace, mut now) = expecting_two(Instant::now());
-        for _ in 0..FORGET_SYNCS {
+        for _ in 0..EVICT_AFTER_SYNCS {
             pace.written([(PartitionId(0), now + MS)], 0, SYNC, now + MS + SYNC);
             now += MS + SYNC;
             pace.arrived(PartitionId(0));

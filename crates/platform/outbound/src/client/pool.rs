@@ -86,7 +86,7 @@ impl Unproven<'_> {
 impl Drop for Unproven<'_> {
     fn drop(&mut self) {
         if !self.is_good {
-            self.pool.forget_shared(self.key, self.which);
+            self.pool.remove_shared(self.key, self.which);
         }
     }
 }
@@ -186,7 +186,7 @@ impl Pool {
         }
     }
 
-    fn forget_shared(&self, key: &Key, which: &Arc<Http2Connection>) {
+    fn remove_shared(&self, key: &Key, which: &Arc<Http2Connection>) {
         let mut shared = lock(&self.shared);
         if shared
             .get(key)

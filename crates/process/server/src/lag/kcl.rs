@@ -268,7 +268,7 @@ impl<'a> Finder<'a> {
         }
         let obsolete = stored.keys().filter(|name| !current.contains_key(*name));
         let obsolete: Vec<_> = obsolete.take(REMOVED_MATCHES_MAX).cloned().collect();
-        let removal = broker.forget_checkpoints(MATCHES_READER, &obsolete);
+        let removal = broker.remove_named_checkpoints(MATCHES_READER, &obsolete);
         meter.request(Dependency::Checkpoints, removal).await;
         for (name, id) in current {
             let before = stored.get(&name);

@@ -196,7 +196,7 @@ pub(super) async fn remove(
         }
         step.save().await?;
     } else {
-        step.forget().await?;
+        step.remove_instance().await?;
     }
     Ok(step.instance)
 }

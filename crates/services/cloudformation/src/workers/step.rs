@@ -109,7 +109,7 @@ impl<'a> Step<'a> {
     }
 
     /// Removes the instance from the stack.
-    pub(super) async fn forget(&mut self) -> Result<(), Failure> {
+    pub(super) async fn remove_instance(&mut self) -> Result<(), Failure> {
         self.commit(self.rows().delete(&self.instance.token)).await
     }
 

@@ -135,7 +135,9 @@ impl<'a> History<'a> {
             }
         }
         for keys in expired.chunks(BATCH) {
-            self.broker.forget_checkpoints(&self.name, keys).await?;
+            self.broker
+                .remove_named_checkpoints(&self.name, keys)
+                .await?;
         }
         Ok(())
     }

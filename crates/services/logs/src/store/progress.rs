@@ -60,7 +60,7 @@ impl levada_worker::Progress for Progress {
 
 /// Removes the checkpoint of one deleted filter.
 pub(crate) async fn remove(broker: &Broker, filter_id: String) -> Result<(), RouteError> {
-    broker.forget_checkpoints(READER, &[filter_id]).await
+    broker.remove_named_checkpoints(READER, &[filter_id]).await
 }
 
 /// Removes the checkpoints of deleted filters.
@@ -84,7 +84,7 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     }
     ids.retain(|id| !live.contains(id));
     for page in ids.chunks(PAGE) {
-        broker.forget_checkpoints(READER, page).await?;
+        broker.remove_named_checkpoints(READER, page).await?;
     }
     Ok(())
 }

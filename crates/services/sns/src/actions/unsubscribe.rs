@@ -49,14 +49,14 @@ pub(super) async fn call(
                 );
             }
             if row.replay != 0 {
-                let forget = Replay {
+                let cleanup = Replay {
                     subscription: row.number,
                     replay: row.replay,
-                    forget: true,
+                    remove: true,
                     ..Replay::default()
                 };
                 // If this fails, the topic partition retains a few bytes of replay state until the topic is deleted.
-                let _ = cx.broker.replay(&topic, forget).await;
+                let _ = cx.broker.replay(&topic, cleanup).await;
             }
             Ok(NoResult {})
         }

@@ -92,7 +92,7 @@ impl Failures {
     }
 
     /// Removes the failures of a partition. They are outdated once another node has been its leader.
-    pub(crate) fn forget(&self, partition: PartitionId) {
+    pub(crate) fn clear_partition(&self, partition: PartitionId) {
         let mut inner = self.lock();
         inner.by_partition.retain(|(_, of), _| *of != partition);
         inner.by_number.retain(|_, (_, of)| *of != partition);
@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(failures.of(QueueId(0), PartitionId(1)), Some(failure(max)));
         assert_eq!(failures.of(QueueId(1), PartitionId(1)), None);
         assert_eq!(failures.of(QueueId(2), PartitionId(1)), Some(failure(2)));
-        failures.forget(PartitionId(1));
+        failures.clear_partition(PartitionId(1));
         let inner = failures.lock();
         assert_eq!((inner.by_partition.len(), inner.by_number.len()), (1, 1));
         assert!(inner.by_partition.contains_key(&key(max, 2)));

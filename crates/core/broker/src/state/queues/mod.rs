@@ -64,7 +64,7 @@ impl State {
 
     /// Marks the queues that already have claimable messages in a partition that this node has started to lead.
     pub(crate) fn take_over(&self, catalog: &LocalCatalog, group: &Group) {
-        self.failures.forget(group.id());
+        self.failures.clear_partition(group.id());
         let claimable: Vec<QueueId> = group.read(|p| {
             let is_claimable = |id: &QueueId| p.queue(*id).is_some_and(|v| v.claimable_now());
             p.queues().filter(is_claimable).collect()

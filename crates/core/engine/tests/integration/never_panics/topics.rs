@@ -114,7 +114,7 @@ pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
         prop::bool::weighted(0.1),
     )
         .prop_map(
-            |((topic, subscription, replay, after, through), start_at, messages, forget)| {
+            |((topic, subscription, replay, after, through), start_at, messages, remove)| {
                 command::Kind::Replay(proto::Replay {
                     topic,
                     subscription,
@@ -123,7 +123,7 @@ pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
                     after,
                     messages,
                     through,
-                    forget,
+                    remove,
                 })
             },
         );

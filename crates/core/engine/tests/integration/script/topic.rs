@@ -72,7 +72,7 @@ pub(super) fn replaying(topic: u64, words: &Words<'_>) -> command::Kind {
         after: words.number("after").unwrap_or(0),
         messages: messages.collect(),
         through: words.number("through").unwrap_or(0),
-        forget: words.has("forget"),
+        remove: words.has("forget"),
     })
 }
 

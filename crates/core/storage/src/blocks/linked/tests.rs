@@ -249,7 +249,7 @@ fn synced_blocks_survive_power_cuts() {
                 next += 1;
             }
             next += 1;
-            disk.forget();
+            disk.ignore_writes();
             drop(stores);
             disk.restore().unwrap();
         }

@@ -65,7 +65,7 @@ impl AccessTokens {
             if response.status != http::StatusCode::UNAUTHORIZED {
                 return Ok(response);
             }
-            self.0.forget(key, &slot);
+            self.0.invalidate(key, &slot);
             last_response = Some(response);
         }
         // Both tokens were rejected, so the credential is no longer valid.

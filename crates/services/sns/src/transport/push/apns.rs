@@ -109,7 +109,7 @@ impl Apns {
             if !is_stale {
                 return Ok(report(&response));
             }
-            self.identities.forget(key, &identity);
+            self.identities.invalidate(key, &identity);
             last_response = Some(response);
         }
         last_response

@@ -52,7 +52,7 @@ impl<V> CredentialCache<V> {
     }
 
     /// Removes a value, if it is still the cached one.
-    pub(super) fn forget(&self, key: [u8; 32], value: &Arc<V>) {
+    pub(super) fn invalidate(&self, key: [u8; 32], value: &Arc<V>) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if all.get(&key).is_some_and(|known| Arc::ptr_eq(known, value)) {
             all.remove(&key);
@@ -77,9 +77,9 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &get("a", true)));
         let renewed = get("a", false);
         assert!(!Arc::ptr_eq(&first, &renewed));
-        remembered.forget(key(&["a"]), &first);
+        remembered.invalidate(key(&["a"]), &first);
         assert!(Arc::ptr_eq(&renewed, &get("a", true)));
-        remembered.forget(key(&["a"]), &renewed);
+        remembered.invalidate(key(&["a"]), &renewed);
         assert!(!Arc::ptr_eq(&renewed, &get("a", true)));
         for name in 0..2 * CREDENTIALS_MAX {
             get(&name.to_string(), true);

@@ -224,10 +224,13 @@ impl Client {
                 mapping["DestinationConfig"] = on_failure;
                 mapping["MaximumRetryAttempts"] = json!(random.within(0..=2));
                 mapping["BisectBatchOnFunctionError"] = json!(random.per_mille(500));
-                let lanes = random.within(1..=3);
-                mapping["ParallelizationFactor"] = json!(lanes);
-                mapping["TumblingWindowInSeconds"] =
-                    json!(if lanes == 1 { random.within(0..=2) } else { 0 });
+                let parallelization = random.within(1..=3);
+                mapping["ParallelizationFactor"] = json!(parallelization);
+                mapping["TumblingWindowInSeconds"] = json!(if parallelization == 1 {
+                    random.within(0..=2)
+                } else {
+                    0
+                });
                 lambda("PUT", &format!("{MAPPINGS}/{id}"), mapping)
             }
             Flow::AsyncInvocation => {

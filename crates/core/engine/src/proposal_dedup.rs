@@ -22,7 +22,7 @@ const OUTCOMES_PER_PROPOSER_MAX: usize = 4_096;
 const OUTCOME_BYTES: usize = 32;
 
 #[derive(Default)]
-struct Lane {
+struct Proposer {
     last_at: Timestamp,
     /// Every sequence number up to this one was applied, and its outcomes were evicted.
     evicted_through: u64,
@@ -41,7 +41,7 @@ pub(crate) enum Seen {
 /// The known proposers and their cached outcomes.
 #[derive(Default)]
 pub(crate) struct ProposalDedup {
-    lanes: BTreeMap<u64, Lane>,
+    proposers: BTreeMap<u64, Proposer>,
     /// Proposers by the time of their last proposal.
     idle: BTreeSet<(Timestamp, u64)>,
 }
@@ -54,7 +54,7 @@ impl ProposalDedup {
                 return;
             }
             self.idle.pop_first();
-            self.lanes.remove(&origin);
+            self.proposers.remove(&origin);
         }
     }
 
@@ -66,20 +66,20 @@ impl ProposalDedup {
         sequence: u64,
         acknowledged_through: u64,
     ) -> Seen {
-        let lane = self.lanes.entry(origin).or_default();
-        self.idle.remove(&(lane.last_at, origin));
+        let proposer = self.proposers.entry(origin).or_default();
+        self.idle.remove(&(proposer.last_at, origin));
         self.idle.insert((at, origin));
-        lane.last_at = at;
+        proposer.last_at = at;
         // A proposer cannot acknowledge the proposal that it is sending.
         let acknowledged_through = acknowledged_through.min(sequence.saturating_sub(1));
-        if acknowledged_through > lane.evicted_through {
-            lane.evicted_through = acknowledged_through;
-            lane.outcomes = lane.outcomes.split_off(&(acknowledged_through + 1));
+        if acknowledged_through > proposer.evicted_through {
+            proposer.evicted_through = acknowledged_through;
+            proposer.outcomes = proposer.outcomes.split_off(&(acknowledged_through + 1));
         }
-        if sequence <= lane.evicted_through {
+        if sequence <= proposer.evicted_through {
             return Seen::Before(Vec::new());
         }
-        match lane.outcomes.get(&sequence) {
+        match proposer.outcomes.get(&sequence) {
             Some(encoded) => Seen::Before(decode_outcomes(encoded.clone())),
             None => Seen::New,
         }
@@ -87,24 +87,26 @@ impl ProposalDedup {
 
     /// Caches the outcomes of a proposal that `lookup` reported as new.
     pub(crate) fn remember(&mut self, origin: u64, sequence: u64, outcomes: &[Outcome]) {
-        let Some(lane) = self.lanes.get_mut(&origin) else {
+        let Some(proposer) = self.proposers.get_mut(&origin) else {
             return;
         };
-        lane.outcomes.insert(sequence, encode_outcomes(outcomes));
-        if lane.outcomes.len() > OUTCOMES_PER_PROPOSER_MAX
-            && let Some((oldest, _)) = lane.outcomes.pop_first()
+        proposer
+            .outcomes
+            .insert(sequence, encode_outcomes(outcomes));
+        if proposer.outcomes.len() > OUTCOMES_PER_PROPOSER_MAX
+            && let Some((oldest, _)) = proposer.outcomes.pop_first()
         {
-            lane.evicted_through = lane.evicted_through.max(oldest);
+            proposer.evicted_through = proposer.evicted_through.max(oldest);
         }
     }
 
     pub(crate) fn encode(&self, rows: &mut Rows) {
-        for (origin, lane) in &self.lanes {
+        for (origin, proposer) in &self.proposers {
             let mut w = Writer::default();
-            w.time(lane.last_at);
-            w.u64(lane.evicted_through);
-            rows.put(Table::Lane, &origin.to_be_bytes(), w.finish());
-            for (sequence, encoded) in &lane.outcomes {
+            w.time(proposer.last_at);
+            w.u64(proposer.evicted_through);
+            rows.put(Table::Proposer, &origin.to_be_bytes(), w.finish());
+            for (sequence, encoded) in &proposer.outcomes {
                 let mut key = [0; 16];
                 key[..8].copy_from_slice(&origin.to_be_bytes());
                 key[8..].copy_from_slice(&sequence.to_be_bytes());
@@ -121,15 +123,15 @@ impl ProposalDedup {
         value: &Bytes,
     ) -> Result<(), RestoreError> {
         let origin = u64::from_be_bytes(key_field(key, 0, "lane")?);
-        let lane = self.lanes.entry(origin).or_default();
-        if table == Table::Lane {
+        let proposer = self.proposers.entry(origin).or_default();
+        if table == Table::Proposer {
             let mut r = Reader::new(value, "lane");
-            lane.last_at = r.time()?;
-            lane.evicted_through = r.u64()?;
-            self.idle.insert((lane.last_at, origin));
+            proposer.last_at = r.time()?;
+            proposer.evicted_through = r.u64()?;
+            self.idle.insert((proposer.last_at, origin));
         } else {
             let sequence = u64::from_be_bytes(key_field(key, 8, "lane")?);
-            lane.outcomes.insert(sequence, value.clone());
+            proposer.outcomes.insert(sequence, value.clone());
         }
         Ok(())
     }
@@ -220,9 +222,9 @@ mod tests {
         r.remember(2, 1, &[done()]);
         r.lookup(t(5), 2, 2, 0);
         r.advance(t(IDLE_MS - 1));
-        assert_eq!(r.lanes.len(), 2);
+        assert_eq!(r.proposers.len(), 2);
         r.advance(t(IDLE_MS));
-        assert_eq!(r.lanes.keys().collect::<Vec<_>>(), [&2]);
+        assert_eq!(r.proposers.keys().collect::<Vec<_>>(), [&2]);
     }
 
     #[test]

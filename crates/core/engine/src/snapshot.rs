@@ -32,7 +32,7 @@ pub(crate) enum Table {
     /// One row: the format version, the partition ID and the last timestamp.
     Header = 0x01,
     /// By origin: the deduplication state of a proposer.
-    Lane = 0x02,
+    Proposer = 0x02,
     /// By origin and sequence: cached outcomes.
     Outcome = 0x03,
     /// By queue: when it was dropped.

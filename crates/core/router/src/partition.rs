@@ -16,8 +16,8 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::lane::{Lane, PROPOSAL_CLAIMS_MAX, PROPOSAL_COMMANDS_MAX};
 use crate::location::Location;
+use crate::proposal_queue::{PROPOSAL_CLAIMS_MAX, PROPOSAL_COMMANDS_MAX, ProposalQueue};
 use crate::proposer::{EncodedProposal, Proposer};
 use crate::resolver::{Report, Resolver};
 use crate::{ClaimGuard, RouteError};
@@ -40,11 +40,11 @@ pub struct Route {
     /// The local replica has stopped replicating for lack of space, and has not caught up since.
     pub(crate) paused: AtomicBool,
     /// For all commands, including claims of recent messages.
-    pub(crate) writes: Lane,
+    pub(crate) writes: ProposalQueue,
     /// Limits the claims in `writes`.
     shared_claims: Semaphore,
     /// For other claims, which skip Raft when there is nothing to claim.
-    claims: Lane,
+    claims: ProposalQueue,
     resolver: Resolver,
     /// Whether this node can reach the leader and a majority of the voters. Only [`crate::health`] writes it.
     pub(crate) healthy: watch::Sender<bool>,
@@ -109,7 +109,7 @@ impl Route {
             catching_up: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
             paused: AtomicBool::new(false),
-            writes: Lane::start(
+            writes: ProposalQueue::start(
                 proposer.clone(),
                 resolver.clone(),
                 true,
@@ -118,7 +118,7 @@ impl Route {
             shared_claims: Semaphore::new(PROPOSAL_CLAIMS_MAX),
             // Claims do not linger: few arrive together, each is for up to ten messages, and every message would be
             // delayed.
-            claims: Lane::start(
+            claims: ProposalQueue::start(
                 proposer.clone(),
                 resolver.clone(),
                 false,
@@ -203,11 +203,11 @@ impl Route {
         let permit = self
             .shares_entry(QueueId(queue))
             .then(|| self.shared_claims.try_acquire());
-        let lane = match &permit {
+        let proposal_queue = match &permit {
             Some(Ok(_)) => &self.writes,
             _ => &self.claims,
         };
-        let applied = lane.submit(command, queue, timeout).await?;
+        let applied = proposal_queue.submit(command, queue, timeout).await?;
         Ok((applied.outcome, applied.claims))
     }
 

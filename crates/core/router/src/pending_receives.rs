@@ -13,7 +13,7 @@ use levada_engine::proto::{ReceiveOutcome, outcome};
 use levada_types::{PartitionId, QueueId};
 use tokio::sync::oneshot;
 
-use crate::lane::Applied;
+use crate::proposal_queue::Applied;
 use crate::{ClaimGuard, RouteError};
 
 type Response = Result<Applied, RouteError>;

@@ -103,7 +103,7 @@ impl Partition {
 
     fn load_row(&mut self, table: u8, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
         const TABLES: [Table; 11] = [
-            Table::Lane,
+            Table::Proposer,
             Table::Outcome,
             Table::Dropped,
             Table::Outbox,
@@ -121,7 +121,7 @@ impl Partition {
             .ok_or(RestoreError::Format)?;
         match table {
             Table::Header => Err(RestoreError::Format),
-            Table::Lane | Table::Outcome => self.remembered.load(table, key, value),
+            Table::Proposer | Table::Outcome => self.remembered.load(table, key, value),
             Table::Dropped => {
                 let id = QueueId(u64::from_be_bytes(key_field(key, 0, "dropped queue")?));
                 let at = Reader::new(value, "dropped queue").time()?;

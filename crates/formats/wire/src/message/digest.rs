@@ -4,14 +4,14 @@
 //! type, one byte (1 for a string, 2 for binary) and the value. Name, type and value each have a four-byte big-endian
 //! length prefix.
 
-mod lanes;
+mod simd;
 
 use std::fmt;
 
 use md5::{Digest, Md5 as Hasher};
 use serde::{Serialize, Serializer};
 
-use self::lanes::LANES;
+use self::simd::SIMD_WIDTH;
 use super::{MessageAttributeMap, StoredAttribute};
 use crate::protocol::xml::Plain;
 
@@ -28,10 +28,10 @@ impl Md5 {
     /// Computes the digest of each input, in order. This is faster than hashing them one at a time.
     pub fn of_each(texts: &[&[u8]]) -> Vec<Self> {
         let mut digests = Vec::with_capacity(texts.len());
-        for texts in texts.chunks(LANES) {
-            if lanes::are_quicker(texts) {
-                let filled = std::array::from_fn(|lane| texts.get(lane).copied().unwrap_or(&[]));
-                digests.extend(lanes::digests(filled).map(Self).iter().take(texts.len()));
+        for texts in texts.chunks(SIMD_WIDTH) {
+            if simd::are_quicker(texts) {
+                let filled = std::array::from_fn(|slot| texts.get(slot).copied().unwrap_or(&[]));
+                digests.extend(simd::digests(filled).map(Self).iter().take(texts.len()));
             } else {
                 digests.extend(texts.iter().map(|text| Self::of(text)));
             }
@@ -127,7 +127,7 @@ mod tests {
     proptest! {
         #[test]
         fn batched_digests_equal_individual_digests(
-            texts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..2 * LANES + 2),
+            texts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..2 * SIMD_WIDTH + 2),
         ) {
             let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
             let alone: Vec<Md5> = texts.iter().map(|text| Md5::of(text)).collect();

@@ -145,7 +145,10 @@ pub(super) fn apply(
         input.maximum_batching_window_in_seconds,
     );
     set(&mut mapping.tumbling_secs, input.tumbling_window_in_seconds);
-    set(&mut mapping.lanes, input.parallelization_factor);
+    set(
+        &mut mapping.parallelization_factor,
+        input.parallelization_factor,
+    );
     set(&mut mapping.bisects, input.bisect_batch_on_function_error);
     set(
         &mut mapping.age_max_secs,
@@ -257,7 +260,7 @@ pub(super) fn describe(mapping: Mapping) -> EventSourceMappingConfiguration {
         }),
         maximum_record_age_in_seconds: Some(mapping.age_max_secs.map_or(UNLIMITED, i64::from)),
         maximum_retry_attempts: Some(mapping.retries_max.map_or(UNLIMITED, i64::from)),
-        parallelization_factor: Some(mapping.lanes),
+        parallelization_factor: Some(mapping.parallelization_factor),
         tumbling_window_in_seconds: Some(mapping.tumbling_secs),
         state_transition_reason: Some(reason.to_owned()),
         ..common

@@ -214,7 +214,7 @@ pub(super) async fn create(
             SourceKind::Queue => QUEUE_BATCH_DEFAULT,
             _ => STREAM_BATCH_DEFAULT,
         },
-        lanes: 1,
+        parallelization_factor: 1,
         start: mapping_settings::starting_position(source.kind, &input)?,
         tags: input.tags.clone().unwrap_or_default(),
         requester: Some(requester(call.caller)),

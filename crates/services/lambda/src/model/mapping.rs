@@ -67,7 +67,7 @@ pub(crate) struct Mapping {
     pub(crate) starts: BTreeMap<u32, u64>,
     /// `ParallelizationFactor`.
     #[serde(rename = "lanes")]
-    pub(crate) lanes: u32,
+    pub(crate) parallelization_factor: u32,
     /// The length of tumbling windows, or 0.
     pub(crate) tumbling_secs: u32,
     pub(crate) age_max_secs: Option<u32>,

@@ -16,14 +16,14 @@ pub(crate) struct Progress {
     pub(crate) next: u64,
     /// The first unprocessed position of each key group that is ahead of `next`.
     #[serde(rename = "lanes")]
-    pub(crate) lanes: BTreeMap<u32, u64>,
+    pub(crate) key_group_positions: BTreeMap<u32, u64>,
     /// The batch that each key group is retrying.
     pub(crate) failed: BTreeMap<u32, Failed>,
     /// The open tumbling window.
     pub(crate) window: Option<Window>,
     /// The parallelization factor that `key_group_positions` and `failed` refer to.
     #[serde(rename = "lane_count")]
-    pub(crate) lane_count: u32,
+    pub(crate) key_group_count: u32,
     /// The mapping's rewind count. A checkpoint with another count is obsolete.
     pub(crate) rewound: u64,
     /// The time or shard epoch that the positions refer to.
@@ -50,9 +50,9 @@ impl Progress {
     }
 
     /// Advances a key group past its records before `end`.
-    pub(crate) fn advance_lane(&mut self, lane: u32, end: u64, _: Settled) {
-        self.lanes.insert(lane, end);
-        self.failed.remove(&lane);
+    pub(crate) fn advance_key_group(&mut self, key_group: u32, end: u64, _: Settled) {
+        self.key_group_positions.insert(key_group, end);
+        self.failed.remove(&key_group);
     }
 }
 
@@ -63,13 +63,18 @@ impl levada_worker::Progress for Progress {
 
     fn advance(&mut self, next: u64, _: Settled) {
         self.next = next;
-        self.lanes.retain(|_, position| *position > next);
+        self.key_group_positions
+            .retain(|_, position| *position > next);
         self.failed.retain(|_, batch| batch.to >= next);
     }
 
     fn enter_epoch(&mut self, shard: &ShardRow) {
         let end = shard.resume_position(u64::MAX, self.as_of_ms);
-        for position in self.lanes.values_mut().chain([&mut self.next]) {
+        for position in self
+            .key_group_positions
+            .values_mut()
+            .chain([&mut self.next])
+        {
             *position = end.min(*position);
         }
         self.failed.retain(|_, batch| batch.to < end);

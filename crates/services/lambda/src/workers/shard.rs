@@ -73,26 +73,26 @@ pub(crate) async fn run(cx: WorkerContext, updates: Updates) {
 }
 
 /// The number of key groups. A window's state covers the whole shard, so a mapping with windows has only one.
-fn lane_count(mapping: &Mapping) -> u32 {
+fn key_group_count(mapping: &Mapping) -> u32 {
     match mapping.tumbling_secs {
-        0 => mapping.lanes.max(1),
+        0 => mapping.parallelization_factor.max(1),
         _ => 1,
     }
 }
 
 /// The key group of a partition key.
-fn lane_of(key: &str, lanes: u32) -> u32 {
+fn key_group_for(key: &str, group_count: u32) -> u32 {
     let hash = key.bytes().fold(0xCBF2_9CE4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01B3)
     });
-    u32::try_from((hash >> 32) % u64::from(lanes.max(1))).unwrap_or(0)
+    u32::try_from((hash >> 32) % u64::from(group_count.max(1))).unwrap_or(0)
 }
 
 /// The settings that decide which records form a batch.
 fn batching(mapping: &Mapping) -> (u32, u32, u32, u64, &[String]) {
     (
         mapping.batch_size,
-        mapping.lanes,
+        mapping.parallelization_factor,
         mapping.tumbling_secs,
         mapping.rewound,
         &mapping.filters,
@@ -109,7 +109,7 @@ impl ShardHandler<ConfigWatch> for WorkerContext {
     fn batching(&self, config: &Arc<MappingConfig>) -> (BatchLimit, Duration) {
         let mapping = &config.mapping;
         let limit = BatchLimit {
-            records: mapping.batch_size.max(1) as usize * lane_count(mapping) as usize,
+            records: mapping.batch_size.max(1) as usize * key_group_count(mapping) as usize,
             bytes: READ_BYTES_MAX,
         };
         (limit, Duration::from_secs(mapping.window_secs.into()))
@@ -125,20 +125,29 @@ impl ShardHandler<ConfigWatch> for WorkerContext {
         config: &Arc<MappingConfig>,
         batch: ShardBatch<'_, Progress>,
     ) -> Result<Settled, Stop> {
-        let (lanes, progress) = (lane_count(&config.mapping), &mut batch.checkpoint.progress);
-        if progress.lane_count != lanes {
+        let (group_count, progress) = (
+            key_group_count(&config.mapping),
+            &mut batch.checkpoint.progress,
+        );
+        if progress.key_group_count != group_count {
             // Keys move to other groups, so records after `next` are delivered again.
-            progress.lane_count = lanes;
-            progress.lanes.clear();
+            progress.key_group_count = group_count;
+            progress.key_group_positions.clear();
             progress.failed.clear();
         }
         let is_due = |deadline_ms| batch.is_last || deadline_ms <= self.broker.now_ms();
         let ends_window = batch.records.is_empty() && progress.deadline_ms().is_some_and(is_due);
-        let mut by_lane: Vec<Vec<Record>> = vec![Vec::new(); lanes as usize];
+        let mut by_key_group: Vec<Vec<Record>> = vec![Vec::new(); group_count as usize];
         for record in batch.records {
-            let lane = lane_of(&record.group, lanes);
-            if record.position >= progress.lanes.get(&lane).copied().unwrap_or(0) {
-                by_lane[lane as usize].push(record);
+            let key_group = key_group_for(&record.group, group_count);
+            if record.position
+                >= progress
+                    .key_group_positions
+                    .get(&key_group)
+                    .copied()
+                    .unwrap_or(0)
+            {
+                by_key_group[key_group as usize].push(record);
             }
         }
         let shard = Shard {
@@ -152,13 +161,14 @@ impl ShardHandler<ConfigWatch> for WorkerContext {
         if ends_window {
             shard.end_window(false).await?;
         }
-        let pending = by_lane
+        let pending = by_key_group
             .into_iter()
             .zip(0..)
             .filter(|(records, _)| !records.is_empty());
-        let done =
-            join_all(pending.map(|(records, lane)| shard.deliver_lane(config, lane, records)))
-                .await;
+        let done = join_all(
+            pending.map(|(records, key_group)| shard.deliver_key_group(config, key_group, records)),
+        )
+        .await;
         // A retry retains the progress in memory, which is wrong after any other error.
         let priority = |result: &Result<_, _>| match result {
             Ok(_) => (0, Duration::ZERO),
@@ -203,21 +213,24 @@ impl Shard<'_> {
     }
 
     /// Stores the position and the attempts of a key group's unsettled batch.
-    async fn store_failure(&self, lane: u32, batch: &Batch) -> Result<(), Stop> {
+    async fn store_failure(&self, key_group: u32, batch: &Batch) -> Result<(), Stop> {
         let mut checkpoint = self.checkpoint.lock().await;
         if let Some(failed) = batch.failed() {
             // Earlier records succeeded.
-            checkpoint.progress.lanes.insert(lane, failed.from);
-            checkpoint.progress.failed.insert(lane, failed);
+            checkpoint
+                .progress
+                .key_group_positions
+                .insert(key_group, failed.from);
+            checkpoint.progress.failed.insert(key_group, failed);
         }
         checkpoint.store(&self.cx.broker).await
     }
 
     /// Delivers the records of a key group in batches.
-    async fn deliver_lane(
+    async fn deliver_key_group(
         &self,
         config: &Arc<MappingConfig>,
-        lane: u32,
+        key_group: u32,
         records: Vec<Record>,
     ) -> Result<Settled, Stop> {
         let failed = self
@@ -226,7 +239,7 @@ impl Shard<'_> {
             .await
             .progress
             .failed
-            .get(&lane)
+            .get(&key_group)
             .cloned();
         let mut batcher = Batcher::new(config, self.row, records, failed);
         let (mut batches, mut last) = (VecDeque::new(), Settled::skipped());
@@ -253,21 +266,23 @@ impl Shard<'_> {
                         .or_else(|| batcher.position());
                     let end = resume_at.map_or(end, |next| end.min(next));
                     let mut checkpoint = self.checkpoint.lock().await;
-                    checkpoint.progress.advance_lane(lane, end, settled);
+                    checkpoint
+                        .progress
+                        .advance_key_group(key_group, end, settled);
                     last = settled;
                     // With a single key group, the caller stores the end of the last batch.
-                    if resume_at.is_some() || config.mapping.lanes > 1 {
+                    if resume_at.is_some() || config.mapping.parallelization_factor > 1 {
                         checkpoint.store(&self.cx.broker).await?;
                     }
                 }
                 Ok(Next::NotStarted) => batches.push_front(batch),
                 Ok(Next::Retry) => {
-                    self.store_failure(lane, &batch).await?;
+                    self.store_failure(key_group, &batch).await?;
                     self.pause(&config, &batch, batch.pause()).await?;
                     batches.push_front(batch);
                 }
                 Err(stop @ Stop::Retry(_)) => {
-                    self.store_failure(lane, &batch).await?;
+                    self.store_failure(key_group, &batch).await?;
                     return Err(stop);
                 }
                 Err(stop) => return Err(stop),

@@ -122,11 +122,12 @@ impl ShardHandler<PipeWatch> for Handler {
         };
         let expressions = &self.host.expressions;
         let events = expressions.run_encoding(row.account(), bytes, encode).await;
-        let lane_count = parameters.parallelization_factor.unwrap_or(1) as usize;
-        let mut lanes = vec![Vec::new(); lane_count];
+        let key_group_count = parameters.parallelization_factor.unwrap_or(1) as usize;
+        let mut key_groups = vec![Vec::new(); key_group_count];
         for (index, pending) in records.iter().enumerate() {
             let Some(reason) = exceeded_limit(&parameters, pending, self.host.now_ms()) else {
-                lanes[HashKey::of_partition_key(&pending.record.group).0 as usize % lane_count]
+                key_groups
+                    [HashKey::of_partition_key(&pending.record.group).0 as usize % key_group_count]
                     .push(index);
                 continue;
             };
@@ -136,10 +137,10 @@ impl ShardHandler<PipeWatch> for Handler {
             };
             results[index] = Disposition::Settled(settled);
         }
-        let lanes = lanes
-            .into_iter()
-            .map(|lane| self.process_lane((watch, pipe, batch.permit), &events, lane));
-        for (index, outcome) in join_all(lanes).await.concat() {
+        let key_groups = key_groups.into_iter().map(|key_group| {
+            self.process_key_group((watch, pipe, batch.permit), &events, key_group)
+        });
+        for (index, outcome) in join_all(key_groups).await.concat() {
             let failures = &mut records[index].failures;
             results[index] = match outcome {
                 Ok(settled) => Disposition::Settled(settled),
@@ -165,16 +166,16 @@ impl ShardHandler<PipeWatch> for Handler {
 impl Handler {
     /// Processes the events at the indexes in `key_group` in batches, up to the first failure. Bisecting does not count
     /// as a failure.
-    async fn process_lane(
+    async fn process_key_group(
         &self,
         (watch, pipe, permit): (&PipeWatch, &Arc<Pipe>, &Permit),
         events: &[Event],
-        mut lane: Vec<usize>,
+        mut key_group: Vec<usize>,
     ) -> Vec<(usize, Outcome)> {
         let (parameters, mut results) = (parameters(pipe), Vec::new());
         let mut size = parameters.batch_size.unwrap_or(STREAM_BATCH_SIZE_DEFAULT) as usize;
-        while !lane.is_empty() {
-            let indexes: Vec<_> = lane.drain(..size.min(lane.len())).collect();
+        while !key_group.is_empty() {
+            let indexes: Vec<_> = key_group.drain(..size.min(key_group.len())).collect();
             let batch: Vec<_> = indexes.iter().map(|index| &events[*index]).collect();
             let outcomes =
                 pipeline::process(&self.host, watch, pipe, OUTAGE_WAIT_MAX, permit, &batch).await;
@@ -192,7 +193,7 @@ impl Handler {
                 && parameters.on_partial_batch_item_failure.is_some()
             {
                 size = unsettled.len().div_ceil(2);
-                lane.splice(..0, unsettled.into_iter().map(|(index, _)| index));
+                key_group.splice(..0, unsettled.into_iter().map(|(index, _)| index));
             } else if !unsettled.is_empty() {
                 results.extend(unsettled);
                 break;

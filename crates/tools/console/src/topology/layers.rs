@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 /// The vertical space of a vertex, and of an edge that passes through a column.
 pub(super) const ROW: usize = 100;
-const LANE: usize = 20;
+const EDGE_HEIGHT: usize = 20;
 
 /// A column, and the vertical center within it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,7 +110,7 @@ fn place(members: &[usize], columns: &[usize], edges: &[(usize, usize)]) -> Layo
         let mut path = vec![first];
         for column in columns[from] + 1..columns[to] {
             path.push(slots.len());
-            slots.push(slot(column, LANE));
+            slots.push(slot(column, EDGE_HEIGHT));
         }
         path.push(last);
         if columns[from] < columns[to] {

@@ -132,10 +132,13 @@ impl Node {
             "a retried proposal has the same outcomes"
         );
         // Only the proposer's row may change, because it has the time of the last proposal.
-        let lane = |row: &&(Bytes, Bytes)| row.0.first() != Some(&0x02);
+        let is_other_row = |row: &&(Bytes, Bytes)| row.0.first() != Some(&0x02);
         let after = self.partition.snapshot();
         assert!(
-            before.iter().filter(lane).eq(after.iter().filter(lane)),
+            before
+                .iter()
+                .filter(is_other_row)
+                .eq(after.iter().filter(is_other_row)),
             "and changes nothing"
         );
         self.last = Some((proposal, outcomes));

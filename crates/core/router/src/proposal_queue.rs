@@ -24,7 +24,7 @@ use crate::resolver::{Resolver, Unresolved};
 use crate::{ClaimGuard, RouteError};
 
 /// Maximum number of commands in a proposal queue. Further callers are rejected immediately.
-const LANE_COMMANDS_MAX: usize = 16_384;
+const QUEUED_COMMANDS_MAX: usize = 16_384;
 /// Maximum number of commands in one proposal, which bounds how long one entry takes to apply.
 pub(crate) const PROPOSAL_COMMANDS_MAX: usize = 1_024;
 /// Maximum number of claims in one proposal. Each may load 10 MiB of messages from disk before any caller gets a
@@ -67,11 +67,11 @@ impl Job {
 
 /// A handle to a proposal queue; clones share the queue.
 #[derive(Clone)]
-pub(crate) struct Lane {
+pub(crate) struct ProposalQueue {
     jobs: Arc<inbox::Sender<Job>>,
 }
 
-impl Lane {
+impl ProposalQueue {
     /// Starts the queue's task, which ends when every handle is dropped. If `lingers` is set, a proposal waits for more
     /// commands as determined by [`Linger`].
     pub(crate) fn start(
@@ -80,7 +80,7 @@ impl Lane {
         gathers: bool,
         commands_max: usize,
     ) -> Self {
-        let (jobs, queue) = inbox::bounded(LANE_COMMANDS_MAX);
+        let (jobs, queue) = inbox::bounded(QUEUED_COMMANDS_MAX);
         tokio::spawn(run(proposer, resolver, queue, gathers, commands_max));
         let jobs = Arc::new(jobs);
         Self { jobs }

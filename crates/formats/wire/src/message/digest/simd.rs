@@ -10,7 +10,7 @@ use wide::u32x4;
 /// Three independent vectors keep the core busy while one of them waits for its previous step.
 const VECTORS: usize = 3;
 /// The number of inputs that are hashed in parallel.
-pub(super) const LANES: usize = 4 * VECTORS;
+pub(super) const SIMD_WIDTH: usize = 4 * VECTORS;
 
 /// One SIMD block step takes about as long as this many scalar blocks.
 const COST: usize = 3;
@@ -75,16 +75,16 @@ pub(super) fn are_quicker(texts: &[&[u8]]) -> bool {
 }
 
 /// Returns the digest of each input. The longest input determines the running time.
-pub(super) fn digests(texts: [&[u8]; LANES]) -> [[u8; 16]; LANES] {
+pub(super) fn digests(texts: [&[u8]; SIMD_WIDTH]) -> [[u8; 16]; SIMD_WIDTH] {
     let texts = texts.map(Padded::of);
     let mut state = START.map(|word| [u32x4::splat(word); VECTORS]);
-    let mut digests = [[0; 16]; LANES];
+    let mut digests = [[0; 16]; SIMD_WIDTH];
     let longest = texts.iter().map(|text| text.blocks).max();
     for n in 0..longest.unwrap_or(0) {
-        compress(&mut state, &words_of(from_fn(|lane| texts[lane].block(n))));
-        for lane in (0..LANES).filter(|lane| texts[*lane].blocks == n + 1) {
-            for (bytes, words) in digests[lane].as_chunks_mut().0.iter_mut().zip(&state) {
-                *bytes = words[lane / 4].as_array()[lane % 4].to_le_bytes();
+        compress(&mut state, &words_of(from_fn(|slot| texts[slot].block(n))));
+        for slot in (0..SIMD_WIDTH).filter(|slot| texts[*slot].blocks == n + 1) {
+            for (bytes, words) in digests[slot].as_chunks_mut().0.iter_mut().zip(&state) {
+                *bytes = words[slot / 4].as_array()[slot % 4].to_le_bytes();
             }
         }
     }
@@ -92,12 +92,12 @@ pub(super) fn digests(texts: [&[u8]; LANES]) -> [[u8; 16]; LANES] {
 }
 
 /// Transposes one block per input into vectors of first words, second words, and so on.
-fn words_of(blocks: [&Block; LANES]) -> [Words; 16] {
+fn words_of(blocks: [&Block; SIMD_WIDTH]) -> [Words; 16] {
     let mut words = [[u32x4::ZERO; VECTORS]; 16];
     for (vector, blocks) in blocks.as_chunks::<4>().0.iter().enumerate() {
         for first in [0, 4, 8, 12] {
-            let row = |lane: usize| {
-                let word = |n: usize| u32::from_le_bytes(blocks[lane].as_chunks().0[first + n]);
+            let row = |slot: usize| {
+                let word = |n: usize| u32::from_le_bytes(blocks[slot].as_chunks().0[first + n]);
                 u32x4::from_array([word(0), word(1), word(2), word(3)])
             };
             let columns = u32x4::transpose([row(0), row(1), row(2), row(3)]);
@@ -168,7 +168,7 @@ mod tests {
         let bytes: Vec<u8> = (0..=u8::MAX).rev().collect();
         let lengths = 3 * BLOCK_BYTES + 2;
         for first in 0..lengths {
-            let texts = from_fn(|lane| &bytes[lane..][..(first + 17 * lane) % lengths]);
+            let texts = from_fn(|slot| &bytes[slot..][..(first + 17 * slot) % lengths]);
             assert_eq!(digests(texts), texts.map(|text| Md5::of(text).0));
         }
     }

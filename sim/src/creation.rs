@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use levada_engine::FORMAT;
 use levada_identity::{AuthMode, ModeSetting};
 
-use crate::machine::{Crash, DiskPace};
+use crate::machine::{Crash, DiskLatency};
 use crate::net::MachineId;
 use crate::random::Random;
 use crate::standstill::Standstill;
@@ -32,7 +32,7 @@ pub(crate) fn run(world: &mut World, seed: u64) -> Result<u64, Failure> {
     let mut random = Random::of(seed, "creation");
     for machine in 0..FIRST_MEMBERS {
         let max_ms = random.within(1..=30);
-        world.machines[machine].set_pace(DiskPace { min_ms: 1, max_ms });
+        world.machines[machine].set_disk_latency(DiskLatency { min_ms: 1, max_ms });
         world.start(machine)?;
     }
     let faults = random.within(1..=3);

@@ -95,14 +95,14 @@ struct Process {
 
 /// The duration of a disk sync, in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct DiskPace {
+pub(crate) struct DiskLatency {
     /// The minimum.
     pub(crate) min_ms: u64,
     /// The maximum.
     pub(crate) max_ms: u64,
 }
 
-impl Default for DiskPace {
+impl Default for DiskLatency {
     fn default() -> Self {
         Self {
             min_ms: 1,
@@ -131,7 +131,7 @@ pub(crate) struct Machine {
     pub(crate) repair: levada_node::RepairOptions,
     pub(crate) scrub: levada_broker::ScrubOptions,
     pub(crate) tier: Option<levada_broker::tier::TierOptions>,
-    pace: DiskPace,
+    latency: DiskLatency,
     log_file_bytes: u64,
     next_write_ms: u64,
     process: Option<Process>,
@@ -182,7 +182,7 @@ impl Machine {
             repair: levada_node::RepairOptions::default(),
             scrub: levada_broker::ScrubOptions::default(),
             tier: None,
-            pace: DiskPace::default(),
+            latency: DiskLatency::default(),
             log_file_bytes: LOG_FILE_BYTES,
             next_write_ms: 0,
             process: None,
@@ -345,7 +345,10 @@ impl Machine {
                 log.work();
                 blocks.work();
             }
-            self.next_write_ms = now_ms + self.random.within(self.pace.min_ms..=self.pace.max_ms);
+            self.next_write_ms = now_ms
+                + self
+                    .random
+                    .within(self.latency.min_ms..=self.latency.max_ms);
         }
         if process.ended.load(Ordering::Relaxed) {
             return true;
@@ -519,10 +522,10 @@ impl Machine {
     }
 
     /// Sets how long syncs take.
-    pub(crate) fn set_pace(&mut self, pace: DiskPace) {
-        event!(self.trace, "machine {} syncs in {pace:?}", self.id);
-        self.pace = pace;
-        self.next_write_ms = self.next_write_ms.min(trace::now_ms() + pace.max_ms);
+    pub(crate) fn set_disk_latency(&mut self, latency: DiskLatency) {
+        event!(self.trace, "machine {} syncs in {latency:?}", self.id);
+        self.latency = latency;
+        self.next_write_ms = self.next_write_ms.min(trace::now_ms() + latency.max_ms);
     }
 
     /// Whether a process is running.

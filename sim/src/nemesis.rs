@@ -8,7 +8,7 @@ use std::time::Duration;
 use levada_types::PartitionId;
 
 use crate::incident::Incident;
-use crate::machine::{Crash, DiskPace, LogDamage};
+use crate::machine::{Crash, DiskLatency, LogDamage};
 use crate::net::{Link, MachineId};
 use crate::random::Random;
 use crate::trace::event;
@@ -133,7 +133,7 @@ enum Remedy {
     Start(MachineId),
     Resume(MachineId),
     Heal,
-    Pace(MachineId),
+    ResetDiskLatency(MachineId),
     FreeSpace(MachineId),
     SetClock(MachineId),
     Upgrade(MachineId),
@@ -328,8 +328,9 @@ impl Nemesis {
                 } else {
                     (10, self.random.within(20..=300))
                 };
-                world.machines[machine].set_pace(DiskPace { min_ms, max_ms });
-                self.remedies.push((until, Remedy::Pace(machine)));
+                world.machines[machine].set_disk_latency(DiskLatency { min_ms, max_ms });
+                self.remedies
+                    .push((until, Remedy::ResetDiskLatency(machine)));
             }
             Kind::NoSpace => {
                 world.machines[machine].set_free(Some(0));
@@ -505,7 +506,9 @@ fn apply(world: &mut World, remedy: Remedy) -> io::Result<()> {
             event!(world.trace, "every link is whole");
             world.network.heal();
         }
-        Remedy::Pace(machine) => world.machines[machine].set_pace(DiskPace::default()),
+        Remedy::ResetDiskLatency(machine) => {
+            world.machines[machine].set_disk_latency(DiskLatency::default())
+        }
         Remedy::FreeSpace(machine) => world.machines[machine].set_free(None),
         Remedy::SetClock(machine) => world.machines[machine].set_skew(0),
         Remedy::Upgrade(machine) => {

@@ -17,7 +17,7 @@ pub(crate) async fn run(plan: &Plan) -> Report {
 }
 
 /// Sends on one connection, with a pause after each request.
-pub(crate) async fn paced(plan: &Plan, pause: Duration) -> Report {
+pub(crate) async fn run_with_delay(plan: &Plan, pause: Duration) -> Report {
     let recorder = Recorder::start(plan);
     let mut sender = Sender::new(plan, 0, &recorder);
     let sending = async {

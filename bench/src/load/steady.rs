@@ -24,7 +24,7 @@ const WAIT_S: u64 = 1;
 
 /// Runs the plan to its end.
 pub(crate) async fn run(plan: &Plan) -> Report {
-    paced(plan, Duration::ZERO).await
+    run_with_delay(plan, Duration::ZERO).await
 }
 
 /// Like [`run`], for a topic that delivers to each of these queues. The results and the window count one message per
@@ -34,7 +34,7 @@ pub(crate) async fn fan_out(plan: &Plan, queues: &[String]) -> Report {
 }
 
 /// As [`run`], with a pause after each send.
-pub(crate) async fn paced(plan: &Plan, pause: Duration) -> Report {
+pub(crate) async fn run_with_delay(plan: &Plan, pause: Duration) -> Report {
     flow(plan, std::slice::from_ref(&plan.queue), pause).await
 }
 

@@ -33,8 +33,20 @@ pub(super) async fn receipt(bench: &mut Bench) -> Result<(), String> {
                 ..bench.plan(name, &nodes, &queue)
             };
             plan.endpoints.rotate_left(round % nodes.len());
-            receipts_us.push(steady::paced(&plan, pause).await.checked()?.latency.p50_us);
-            sends_us.push(send::paced(&plan, pause).await.checked()?.latency.p50_us);
+            receipts_us.push(
+                steady::run_with_delay(&plan, pause)
+                    .await
+                    .checked()?
+                    .latency
+                    .p50_us,
+            );
+            sends_us.push(
+                send::run_with_delay(&plan, pause)
+                    .await
+                    .checked()?
+                    .latency
+                    .p50_us,
+            );
             delete(&nodes[0], &queue).await?;
         }
         let [send_us, receipt_us] = [sends_us, receipts_us].map(|mut rounds| {

@@ -29,7 +29,7 @@ use crate::config::TypeConfig;
 use crate::group::Events;
 use crate::host::Blocking;
 use crate::proto;
-use crate::session::{Seat, Session};
+use crate::session::{BatchingSlot, Session};
 use crate::snapshot::PartitionSnapshot;
 
 /// The RPC method numbers that Raft uses.
@@ -83,7 +83,7 @@ pub(crate) struct Network {
     pub(crate) events: Arc<Events>,
     /// Number of snapshot chunks that this replica has delivered.
     pub(crate) snapshot_chunks_sent: Arc<AtomicU64>,
-    pub(crate) seat: Seat,
+    pub(crate) batching_slot: BatchingSlot,
 }
 
 /// A group's connection to one member.
@@ -95,7 +95,7 @@ pub(crate) struct Connection {
     blocking: Blocking,
     events: Arc<Events>,
     snapshot_chunks_sent: Arc<AtomicU64>,
-    seat: Seat,
+    batching_slot: BatchingSlot,
     heartbeat: bool,
     /// The member rejected a snapshot for lack of space.
     is_full: AtomicBool,
@@ -125,7 +125,7 @@ impl Network {
             blocking: self.blocking,
             events: self.events.clone(),
             snapshot_chunks_sent: self.snapshot_chunks_sent.clone(),
-            seat: self.seat.clone(),
+            batching_slot: self.batching_slot.clone(),
             heartbeat,
             is_full: AtomicBool::new(false),
         }
@@ -263,7 +263,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 Ok(opened) => opened,
                 Err(error) => return Ok(failed_session(input, rpc_error(error))),
             };
-            let session = Session::new(input, self.target, tx, rx, self.seat.clone());
+            let session = Session::new(input, self.target, tx, rx, self.batching_slot.clone());
             Ok(session.responses())
         })
     }

@@ -31,7 +31,7 @@ use crate::log_store::GroupLog;
 use crate::machine::{Applied, Machine};
 use crate::network::{Network, method};
 use crate::receive_limit::ReceiveLimit;
-use crate::session::Seat;
+use crate::session::BatchingSlot;
 use crate::{proto, removed_replicas};
 
 /// Whether an RPC method is handled by [`Replicas`].
@@ -127,7 +127,7 @@ impl Replicas {
             blocking,
             events: events.clone(),
             snapshot_chunks_sent: snapshot_chunks_sent.clone(),
-            seat: Seat::new(self.log.slowness()),
+            batching_slot: BatchingSlot::new(self.log.slow_disk()),
         };
         let raft = Raft::<TypeConfig, Machine>::new(
             self.node.0,

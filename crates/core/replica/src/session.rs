@@ -9,7 +9,7 @@
 //! an error to whatever is in flight to that follower, which by then is the next session. It would restart that session
 //! and ignore its responses, repeatedly.
 
-mod pace;
+mod flow_control;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,8 +22,8 @@ use openraft::OptionalSend;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use self::pace::Pace;
-pub(crate) use self::pace::Seat;
+pub(crate) use self::flow_control::BatchingSlot;
+use self::flow_control::FlowControl;
 use crate::codec::LogId;
 use crate::config::TypeConfig;
 use crate::network::{RpcError, append_reply_from, append_to, lost, unreadable};
@@ -50,7 +50,7 @@ pub(crate) struct Session {
 struct InFlight {
     /// Requests taken from openraft that have no response yet, in order.
     given: VecDeque<Given>,
-    pace: Pace,
+    flow: FlowControl,
     /// The latest commit that a request has carried.
     committed: Option<LogId>,
 }
@@ -82,7 +82,7 @@ impl InFlight {
         if let Some(last) = self.given.back_mut() {
             last.is_sent = true;
         }
-        self.pace.sent(request, Instant::now())
+        self.flow.sent(request, Instant::now())
     }
 
     /// Completes the oldest sent request. Returns true if the response must be hidden from openraft, which would
@@ -90,7 +90,7 @@ impl InFlight {
     fn on_response(&mut self, matched: Option<&LogId>) -> bool {
         let completed = std::iter::from_fn(|| self.given.pop_front()).find(|given| given.is_sent);
         if let Some(given) = completed.as_ref().filter(|given| given.races) {
-            self.pace.record_response(given.end <= self.committed);
+            self.flow.record_response(given.end <= self.committed);
         }
         let is_late = completed.is_some_and(|given| given.at.elapsed() >= LATE);
         let is_taken_for = |later: &Given| later.end.as_ref() <= matched;
@@ -118,13 +118,13 @@ impl Session {
         target: u64,
         sender: StreamSender,
         replies: StreamReceiver,
-        seat: Seat,
+        batching_slot: BatchingSlot,
     ) -> Self
     where
         S: Stream<Item = Request> + OptionalSend + Unpin + 'static,
     {
         let in_flight = Arc::new(Mutex::new(InFlight {
-            pace: Pace::new(seat),
+            flow: FlowControl::new(batching_slot),
             ..InFlight::default()
         }));
         let sending = send_all(requests, target, sender, in_flight.clone());
@@ -190,8 +190,8 @@ async fn send_all<S>(
     // Fused, because `next_request` may see the end while it holds a request, and is then called again.
     let requests = requests.fuse();
     let mut requests = requests.inspect(|request| lock(&in_flight).give(request));
-    let hold = || lock(&in_flight).pace.commit_hold();
-    while let Some(request) = next_request(&mut requests, hold).await {
+    let linger = || lock(&in_flight).flow.commit_linger();
+    while let Some(request) = next_request(&mut requests, linger).await {
         // Record the request first, so that a failed send counts as a missing response.
         let pause = lock(&in_flight).send(&request);
         if sender.send(append_to(request, target)).await.is_err() {
@@ -207,15 +207,15 @@ async fn send_all<S>(
 
 /// Returns the next request to send. A commit-only request is superseded by its successor, which carries the commit
 /// index too, if that arrives within `linger`.
-async fn next_request<S>(requests: &mut S, hold: impl Fn() -> Option<Duration>) -> Option<Request>
+async fn next_request<S>(requests: &mut S, linger: impl Fn() -> Option<Duration>) -> Option<Request>
 where
     S: Stream<Item = Request> + Unpin,
 {
     let mut request = requests.next().await?;
-    let Some(hold) = request.entries.is_empty().then(hold).flatten() else {
+    let Some(linger) = request.entries.is_empty().then(linger).flatten() else {
         return Some(request);
     };
-    let until = Instant::now() + hold;
+    let until = Instant::now() + linger;
     while request.entries.is_empty()
         && Instant::now() < until
         && let Ok(Some(next)) = timeout_at(until, requests.next()).await

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::inbox::{self, Inbox};
-use crate::pace::{Backoff, OVERLAPPING_MAX, Pace, Wait};
+use crate::linger::{Backoff, Linger, OVERLAPPING_MAX, Wait};
 use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
 use crate::resolver::{Resolver, Unresolved};
 use crate::{ClaimGuard, RouteError};
@@ -77,11 +77,11 @@ impl ProposalQueue {
     pub(crate) fn start(
         proposer: Arc<Proposer>,
         resolver: Resolver,
-        gathers: bool,
+        lingers: bool,
         commands_max: usize,
     ) -> Self {
         let (jobs, queue) = inbox::bounded(QUEUED_COMMANDS_MAX);
-        tokio::spawn(run(proposer, resolver, queue, gathers, commands_max));
+        tokio::spawn(run(proposer, resolver, queue, lingers, commands_max));
         let jobs = Arc::new(jobs);
         Self { jobs }
     }
@@ -182,22 +182,22 @@ async fn run(
     proposer: Arc<Proposer>,
     resolver: Resolver,
     mut queue: Inbox<Job>,
-    gathers: bool,
+    lingers: bool,
     commands_max: usize,
 ) {
     let mut numbers = Numbers::new(fresh_origin());
     let mut in_flight = FuturesUnordered::new();
-    let mut pace = Pace::default();
+    let mut linger = Linger::default();
     let mut backoff = Backoff::default();
     loop {
-        let overlap = gathers && proposer.is_alone() && pace.overlaps();
+        let overlap = lingers && proposer.is_alone() && linger.overlaps();
         tokio::select! {
             Some(sequence) = in_flight.next() => {
                 if let Some(flight) = numbers.in_flight.remove(&sequence) {
                     let took = flight.sent.elapsed();
-                    pace.committed(flight.bytes, took);
+                    linger.record_commit(flight.bytes, took);
                     if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
-                        pace.record_responses(flight.commands, queue.len(), took);
+                        linger.record_responses(flight.commands, queue.len(), took);
                     }
                 }
             }
@@ -205,8 +205,8 @@ async fn run(
                 if !has_job {
                     break;
                 }
-                if gathers {
-                    let wait = pace.wait(overlap);
+                if lingers {
+                    let wait = linger.wait(overlap);
                     let landed = |sequence| {
                         numbers.in_flight.remove(&sequence);
                     };
@@ -215,12 +215,12 @@ async fn run(
                         tokio::task::yield_now().await;
                     }
                     if backoff.should_wait(wait, queue.len()) {
-                        gather(&mut queue, wait, &mut in_flight, landed).await;
+                        wait_for_batch(&mut queue, wait, &mut in_flight, landed).await;
                         backoff.record(wait, queue.len());
                     }
                 }
                 let mut batch = queue.take(commands_max);
-                pace.gathered(batch.len(), numbers.commands_in_flight());
+                linger.record_batch(batch.len(), numbers.commands_in_flight());
                 // Drop commands whose callers were cancelled. A claim in particular would hide messages unnecessarily.
                 batch.retain(|job| !job.reply.is_closed());
                 if batch.is_empty() {
@@ -239,7 +239,7 @@ async fn run(
 }
 
 /// Waits for more jobs, and meanwhile calls `on_completed` for each proposal that completes.
-async fn gather<T>(
+async fn wait_for_batch<T>(
     queue: &mut Inbox<Job>,
     Wait { commands, until }: Wait,
     in_flight: &mut (impl Stream<Item = T> + Unpin),
@@ -249,11 +249,11 @@ async fn gather<T>(
     if queue.len() >= commands || Instant::now() >= until {
         return;
     }
-    let mut gathered = pin!(tokio::time::timeout_at(until, queue.holds(commands)));
+    let mut batch_ready = pin!(tokio::time::timeout_at(until, queue.holds(commands)));
     loop {
         tokio::select! {
             Some(completed) = in_flight.next() => landed(completed),
-            _ = &mut gathered => return,
+            _ = &mut batch_ready => return,
         }
     }
 }
@@ -399,7 +399,7 @@ fn propose(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pace::GATHER;
+    use crate::linger::LINGER_MIN;
 
     fn send(payload_bytes: usize) -> EncodedCommand {
         let message = proto::NewMessage {
@@ -483,7 +483,7 @@ mod tests {
     fn wait(commands: usize) -> Wait {
         Wait {
             commands,
-            until: Instant::now() + GATHER,
+            until: Instant::now() + LINGER_MIN,
         }
     }
 
@@ -495,7 +495,7 @@ mod tests {
         in_flight.push(async { jobs.try_send(job(1)).is_ok() });
         let mut landed = Vec::new();
         let started = Instant::now();
-        gather(&mut queue, wait(2), &mut in_flight, |sent| {
+        wait_for_batch(&mut queue, wait(2), &mut in_flight, |sent| {
             landed.push(sent)
         })
         .await;
@@ -509,22 +509,22 @@ mod tests {
         jobs.try_send(job(1)).ok();
         let mut none = futures::stream::empty::<()>();
         let started = Instant::now();
-        gather(&mut queue, wait(1), &mut none, |()| {}).await;
+        wait_for_batch(&mut queue, wait(1), &mut none, |()| {}).await;
         let later = async {
             tokio::task::yield_now().await;
             jobs.try_send(job(1)).ok();
             jobs.try_send(job(1)).ok();
         };
-        let gathered = async {
-            gather(&mut queue, wait(3), &mut none, |()| {}).await;
+        let batch_ready = async {
+            wait_for_batch(&mut queue, wait(3), &mut none, |()| {}).await;
             assert_eq!((queue.len(), started.elapsed()), (3, Duration::ZERO));
         };
-        tokio::join!(gathered, later);
-        gather(&mut queue, wait(4), &mut none, |()| {}).await;
-        assert_eq!((queue.len(), started.elapsed()), (3, GATHER));
+        tokio::join!(batch_ready, later);
+        wait_for_batch(&mut queue, wait(4), &mut none, |()| {}).await;
+        assert_eq!((queue.len(), started.elapsed()), (3, LINGER_MIN));
         drop(jobs);
-        gather(&mut queue, wait(4), &mut none, |()| {}).await;
-        assert_eq!((queue.len(), started.elapsed()), (3, GATHER));
+        wait_for_batch(&mut queue, wait(4), &mut none, |()| {}).await;
+        assert_eq!((queue.len(), started.elapsed()), (3, LINGER_MIN));
     }
 
     #[test]

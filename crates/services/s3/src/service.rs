@@ -17,7 +17,7 @@ use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
 use levada_host::web::endpoint::{Endpoint, EndpointRequest};
 use levada_host::web::is_read_only;
-use levada_host::web::pacer::Pacer;
+use levada_host::web::rate_limiter::RateLimiter;
 use levada_host::web::response::{self, HttpResponse};
 use levada_host::web::transfer::Transfer;
 use levada_host::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
@@ -91,14 +91,14 @@ impl S3 {
 }
 
 /// Reads a body at no more than the account's byte rate.
-fn paced(body: &mut Incoming, mut pacer: Pacer) -> Source<'_> {
+fn rate_limited(body: &mut Incoming, mut rate_limiter: RateLimiter) -> Source<'_> {
     let mut frames = body.into_data_stream();
     Box::pin(stream::poll_fn(move |task| {
-        std::task::ready!(pacer.poll_ready(task));
+        std::task::ready!(rate_limiter.poll_ready(task));
         let frame = std::task::ready!(frames.poll_next_unpin(task));
         std::task::Poll::Ready(frame.map(|frame| {
             frame
-                .inspect(|data| pacer.charge(data.len()))
+                .inspect(|data| rate_limiter.charge(data.len()))
                 .map_err(|_| incomplete())
         }))
     }))
@@ -140,8 +140,8 @@ impl Service for S3 {
             } else {
                 transfer.body.size_hint().exact()
             };
-            let pacer = Pacer::new(&cx.host.quotas, cx.caller.account);
-            let mut payload = Payload::new(paced(transfer.body, pacer), size);
+            let rate_limiter = RateLimiter::new(&cx.host.quotas, cx.caller.account);
+            let mut payload = Payload::new(rate_limited(transfer.body, rate_limiter), size);
             payload.configure(&request, transfer.verifier)?;
             let response = dispatch(self, cx, &request, payload).await?;
             let share = cx.budget.admit(

@@ -25,7 +25,7 @@ const BATCH_BYTES_MAX: usize = 1024 * 1024;
 const WAITING_MAX: usize = 1_024;
 /// How long an entry waits for as many proposals as the previous one had. This is the resolution of the runtime's
 /// timers.
-const BATCH_WAIT: Duration = Duration::from_millis(1);
+const BATCH_LINGER: Duration = Duration::from_millis(1);
 
 pub(super) type ProposeResult = Result<Vec<Outcome>, ProposeError>;
 
@@ -97,7 +97,7 @@ impl Batches {
         F: Future<Output = Result<Vec<Vec<Outcome>>, ProposeError>>,
     {
         loop {
-            self.gather().await;
+            self.linger().await;
             let (proposals, replies) = self.take();
             let written = if proposals.is_empty() {
                 Ok(Vec::new())
@@ -126,8 +126,8 @@ impl Batches {
     }
 
     /// Waits briefly for as many proposals as the previous entry had.
-    async fn gather(&self) {
-        let until = Instant::now() + BATCH_WAIT;
+    async fn linger(&self) {
+        let until = Instant::now() + BATCH_LINGER;
         loop {
             // `push` notifies when there are enough. The notification may be stale, so check again.
             let more = self.more.notified();
@@ -253,12 +253,12 @@ mod tests {
         assert_eq!(started.elapsed(), Duration::ZERO);
         let _fifth = rig.propose(5);
         assert_eq!(rig.entry().await, [5]);
-        assert_eq!(started.elapsed(), BATCH_WAIT);
+        assert_eq!(started.elapsed(), BATCH_LINGER);
         let _sixth = rig.propose(6);
         assert_eq!(rig.entry().await, [6]);
         assert_eq!(
             started.elapsed(),
-            BATCH_WAIT,
+            BATCH_LINGER,
             "the previous entry also had one proposal"
         );
     }

@@ -18,10 +18,10 @@ mod engine_disk;
 mod entry;
 mod error;
 mod files;
+mod linger;
 pub(crate) mod location;
 mod memory;
 mod open;
-mod pace;
 mod rewrite;
 mod spares;
 mod stats;
@@ -42,8 +42,8 @@ use levada_types::PartitionId;
 use raft_engine::Engine;
 
 pub use error::LogOpenError;
+pub use linger::SlowDiskFlag;
 pub use location::{CachedEntry, Origin};
-pub use pace::Slowness;
 pub use stats::{LogStats, SYNC_BUCKETS_US};
 #[cfg(feature = "fault")]
 pub use tail::newest_file;
@@ -190,7 +190,7 @@ struct Shared {
     /// Signalled when the queue has space again.
     queue_space: Condvar,
     stats: LogStats,
-    slowness: Slowness,
+    slow_disk: SlowDiskFlag,
     fatal: FatalHook,
     cipher: Option<Arc<Cipher>>,
     /// Set by [`LogStore::count_writes`].
@@ -471,8 +471,8 @@ impl LogStore {
 
     /// Whether the disk is slow. Always false with [`WorkMode::Manual`], because a simulation must not depend on the
     /// real clock.
-    pub fn slowness(&self) -> Slowness {
-        self.shared.slowness.clone()
+    pub fn slow_disk(&self) -> SlowDiskFlag {
+        self.shared.slow_disk.clone()
     }
 
     /// Returns the partitions found since the last call whose old entries prevent log files from being recycled. A

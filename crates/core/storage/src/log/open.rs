@@ -22,7 +22,7 @@ use crate::fatal::panic_text;
 use crate::is_system_error;
 
 use super::{
-    Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_OWN, Shared, Slowness,
+    Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_OWN, Shared, SlowDiskFlag,
     files, tail, writer,
 };
 
@@ -92,7 +92,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         work: Condvar::new(),
         queue_space: Condvar::new(),
         stats,
-        slowness: Slowness::default(),
+        slow_disk: SlowDiskFlag::default(),
         fatal: options.fatal,
         cipher: options.cipher,
         writes: std::sync::OnceLock::new(),

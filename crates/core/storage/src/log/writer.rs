@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 use raft_engine::{Command, LogBatch};
 
 use super::entry::{INDEX_LEN, Record, Records};
+use super::linger::Linger;
 use super::location::{Location, TrackedEntry};
 use super::memory::Purged;
-use super::pace::Pace;
 use super::{
     KEY_END, KEY_FLOOR, NO_END, NODE_STATE, Operation, QUEUE_BYTES_MAX, Shared, StateKey, What,
     region,
@@ -74,8 +74,8 @@ pub(super) struct Writer {
 impl Writer {
     /// Writes until the store is closed and the queue is empty.
     pub(super) fn run(&mut self, shared: &Shared, purge: &dyn Fn()) {
-        let mut pace = Pace::new(shared.slowness.clone());
-        while wait(shared, &mut pace) && self.write_queued(shared, Some(&mut pace), purge) {}
+        let mut linger = Linger::new(shared.slow_disk.clone());
+        while wait(shared, &mut linger) && self.write_queued(shared, Some(&mut linger), purge) {}
     }
 
     /// Writes the queued operations, up to [`BATCH_BYTES_MAX`]. Calls `purge` after a batch that purged entries or
@@ -83,7 +83,7 @@ impl Writer {
     pub(super) fn write_queued(
         &mut self,
         shared: &Shared,
-        pace: Option<&mut Pace>,
+        linger: Option<&mut Linger>,
         purge: &dyn Fn(),
     ) -> bool {
         let operations = &mut self.operations;
@@ -109,10 +109,10 @@ impl Writer {
                 return false;
             }
         };
-        if let Some((pace, took)) = pace.zip(took) {
+        if let Some((linger, took)) = linger.zip(took) {
             let queued = operations.iter().map(|op| (op.partition, op.queued_at));
             let bytes = operations.iter().map(|op| op.bytes).sum();
-            pace.written(queued, bytes, took, Instant::now());
+            linger.written(queued, bytes, took, Instant::now());
         }
         finish(shared, operations);
         let used = shared.engine.get_used_size();
@@ -127,7 +127,7 @@ impl Writer {
 
 /// Waits for an operation, and for the others that `linger` expects. Returns false if the store is closed and the queue
 /// is empty.
-fn wait(shared: &Shared, pace: &mut Pace) -> bool {
+fn wait(shared: &Shared, linger: &mut Linger) -> bool {
     let mut front = shared.front();
     while front.queue.is_empty() {
         if front.closed {
@@ -141,10 +141,10 @@ fn wait(shared: &Shared, pace: &mut Pace) -> bool {
     let mut seen = 0;
     while !front.closed {
         for op in front.queue.iter().skip(seen) {
-            pace.arrived(op.partition);
+            linger.arrived(op.partition);
         }
         seen = front.queue.len();
-        let Some(left) = pace.wait(front.queue_bytes, Instant::now()) else {
+        let Some(left) = linger.wait(front.queue_bytes, Instant::now()) else {
             break;
         };
         (front, _) = shared
@@ -359,10 +359,11 @@ mod tests {
         };
         let log = LogStore::open(&dir.path().join("log"), options).unwrap();
         // The deadline is far enough ahead that it never expires.
-        let mut pace = Pace::expecting(PartitionId(1), Instant::now() + Duration::from_secs(3_600));
+        let mut linger =
+            Linger::expecting(PartitionId(1), Instant::now() + Duration::from_secs(3_600));
         append(&log, 0);
         let (shared, (ended, has_ended)) = (log.shared.clone(), channel());
-        std::thread::spawn(move || ended.send(wait(&shared, &mut pace)));
+        std::thread::spawn(move || ended.send(wait(&shared, &mut linger)));
         append(&log, 2);
         assert!(has_ended.recv_timeout(Duration::from_millis(100)).is_err());
         end(&log);

@@ -85,7 +85,7 @@ impl Host {
                 Err(error) => Some(self.reject(route, span, error)),
             });
         }
-        let mut delivered = self.deliver_paced(route, admitted).await.into_iter();
+        let mut delivered = self.deliver_rate_limited(route, admitted).await.into_iter();
         let results = results.into_iter();
         results
             .filter_map(|result| result.or_else(|| delivered.next()))
@@ -93,7 +93,11 @@ impl Host {
     }
 
     /// Applies the account's rate quotas. A batch counts as one request.
-    async fn deliver_paced(&self, route: &Route<'_>, records: Vec<Record>) -> Vec<DeliveryResult> {
+    async fn deliver_rate_limited(
+        &self,
+        route: &Route<'_>,
+        records: Vec<Record>,
+    ) -> Vec<DeliveryResult> {
         if !self.quotas.is_enabled() || records.is_empty() {
             return self.deliver_all(route, records).await;
         }
@@ -102,7 +106,9 @@ impl Host {
             requests: 1,
             bytes: sizes.iter().sum(),
         };
-        if let Err(error) = loops::pace(&self.quotas, &self.deliveries, route, admitted).await {
+        if let Err(error) =
+            loops::wait_for_rate_limit(&self.quotas, &self.deliveries, route, admitted).await
+        {
             let records = records.iter();
             return records
                 .map(|record| self.reject(route, record.span, error.clone()))

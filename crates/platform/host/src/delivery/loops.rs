@@ -18,7 +18,7 @@ use crate::quotas::{Quotas, RouteTraffic};
 /// the route's real target.
 pub const RECURSION: &str = "recursion";
 /// How long a delivery waits for its account's rate before it fails.
-const PACING_WAIT_MAX: Duration = Duration::from_secs(2);
+const RATE_LIMIT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Adds the route to the record's trace header, unless the record has taken the route too often.
 pub(super) fn count_hop(
@@ -43,13 +43,13 @@ pub(super) fn count_hop(
 }
 
 /// Waits until the account's rates admit `traffic`.
-pub(super) async fn pace(
+pub(super) async fn wait_for_rate_limit(
     quotas: &Quotas,
     status: &Status,
     route: &Route<'_>,
     traffic: RouteTraffic,
 ) -> Result<(), DeliveryError> {
-    let deadline = Instant::now() + PACING_WAIT_MAX;
+    let deadline = Instant::now() + RATE_LIMIT_WAIT_MAX;
     while let Err(exceeded) = quotas.admit_route(route.account, traffic) {
         let message = format!(
             "Deliveries are throttled: account {} has reached its {} quota. Check for a loop, or ask the operator to raise the quota.",

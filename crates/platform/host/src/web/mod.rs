@@ -4,7 +4,7 @@ pub mod body;
 pub mod endpoint;
 pub mod hostnames;
 pub mod memory;
-pub mod pacer;
+pub mod rate_limiter;
 pub mod response;
 pub mod transfer;
 

@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use crate::limits::H2_PIECE_BYTES_MAX;
 use crate::quotas::Quotas;
 use crate::web::memory::Share;
-use crate::web::pacer::Pacer;
+use crate::web::rate_limiter::RateLimiter;
 use levada_wire::message::UuidText;
 
 /// The response type that hyper sends.
@@ -105,7 +105,7 @@ pub struct Frames {
     is_cut: Arc<AtomicBool>,
     /// Keeps the request in flight until the response ends.
     under_way: Option<Box<dyn Any + Send + Sync>>,
-    pacer: Option<Pacer>,
+    rate_limiter: Option<RateLimiter>,
     /// A frame that is waiting for the rate limiter.
     delayed: Option<Bytes>,
 }
@@ -115,9 +115,9 @@ impl Frames {
         if self.delayed.is_none() {
             self.delayed = ready!(self.frames.poll_recv(cx));
         }
-        if let (Some(pacer), Some(frame)) = (&mut self.pacer, &self.delayed) {
-            ready!(pacer.poll_ready(cx));
-            pacer.charge(frame.len());
+        if let (Some(rate_limiter), Some(frame)) = (&mut self.rate_limiter, &self.delayed) {
+            ready!(rate_limiter.poll_ready(cx));
+            rate_limiter.charge(frame.len());
         }
         Poll::Ready(self.delayed.take())
     }
@@ -146,7 +146,7 @@ pub fn frames(waiting_max: usize) -> (FrameSender, Frames) {
         frames: receiver,
         is_cut: Arc::clone(&is_cut),
         under_way: None,
-        pacer: None,
+        rate_limiter: None,
         delayed: None,
     };
     let sender = FrameSender {
@@ -227,7 +227,9 @@ pub fn holding(mut response: HttpResponse, share: Option<Share>) -> HttpResponse
 pub fn meter(response: &mut HttpResponse, quotas: &Quotas, account: AccountId) {
     match response.body_mut() {
         ResponseBody::Whole(pieces) => quotas.charge_bytes(account, pieces.bytes_left),
-        ResponseBody::Stream(frames) => frames.pacer = Some(Pacer::new(quotas, account)),
+        ResponseBody::Stream(frames) => {
+            frames.rate_limiter = Some(RateLimiter::new(quotas, account))
+        }
     }
 }
 

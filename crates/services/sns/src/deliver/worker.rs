@@ -4,7 +4,7 @@
 //! a worker claims only a few messages, and almost none while the endpoint is failing. A dead endpoint therefore costs
 //! one attempt per second and one socket, regardless of its backlog.
 
-mod pace;
+mod flow_control;
 
 use std::convert::Infallible;
 use std::num::NonZeroU32;
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use self::pace::Pace;
+use self::flow_control::FlowControl;
 use crate::deliver::schedule::{Behind, GiveUp, Next, Schedule};
 use crate::deliver::status::Status;
 use crate::deliver::throttle::Throttle;
@@ -174,7 +174,7 @@ pub(super) async fn run<I, C>(
         clock,
         status,
         throttle: Throttle::new(settings.receives_per_second, now),
-        pace: Pace::new(settings.in_flight_max, now),
+        flow_control: FlowControl::new(settings.in_flight_max, now),
         attempts: JoinSet::new(),
         abandon: CancellationToken::new(),
     };
@@ -195,7 +195,7 @@ struct Worker<I, C> {
     clock: Clock,
     status: Arc<Status>,
     throttle: Throttle,
-    pace: Pace,
+    flow_control: FlowControl,
     attempts: JoinSet<Ended>,
     abandon: CancellationToken,
 }
@@ -239,8 +239,11 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
     async fn wait_for_capacity(&mut self) -> usize {
         loop {
             let now = Instant::now();
-            let free = self.pace.window().saturating_sub(self.attempts.len());
-            let resume_at = match self.pace.paused_until(now) {
+            let free = self
+                .flow_control
+                .window()
+                .saturating_sub(self.attempts.len());
+            let resume_at = match self.flow_control.paused_until(now) {
                 _ if free == 0 => now,
                 Some(at) => at,
                 None => match self.throttle.take(free.min(CLAIM_MAX), now) {
@@ -263,7 +266,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             clock: self.clock.clone(),
             status: Arc::clone(&self.status),
             schedule: self.schedule,
-            health: self.pace.health(),
+            health: self.flow_control.health(),
             abandon: self.abandon.clone(),
             claimed,
         };
@@ -280,10 +283,10 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             }
         });
         let now = Instant::now();
-        self.pace.note(ended.verdict, now);
+        self.flow_control.note(ended.verdict, now);
         // The endpoint's `Retry-After` applies to all messages.
         if let Some(wait) = ended.wait {
-            self.pace.pause(now + wait);
+            self.flow_control.pause(now + wait);
         }
     }
 

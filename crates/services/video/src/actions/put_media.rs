@@ -16,7 +16,7 @@ use levada_host::Failure;
 use levada_host::ports::{Metric, Metrics};
 use levada_host::quotas::Quotas;
 use levada_host::web::body::linger;
-use levada_host::web::pacer::Pacer;
+use levada_host::web::rate_limiter::RateLimiter;
 use levada_host::web::response::{self, FrameSender, Frames};
 use levada_media::matroska::{Piece, Splitter};
 use levada_wire::AwsError;
@@ -110,7 +110,7 @@ impl Call<'_> {
             recording: recording.clone(),
             metrics: host.ports.metrics.clone(),
             quotas: host.quotas.clone(),
-            pacer: Pacer::new(&host.quotas, self.caller.account),
+            pacer: RateLimiter::new(&host.quotas, self.caller.account),
             acks: sender,
             splitter: Splitter::new(FRAGMENT_BYTES_MAX),
             start_ms,
@@ -136,7 +136,7 @@ struct Producer {
     recording: Recording,
     metrics: Option<std::sync::Arc<dyn Metrics>>,
     quotas: Quotas,
-    pacer: Pacer,
+    pacer: RateLimiter,
     acks: FrameSender,
     splitter: Splitter,
     /// The time of timecode 0.
@@ -235,13 +235,13 @@ impl Producer {
             if left.is_zero() {
                 return Next::Disconnected;
             }
-            let pacer = &mut self.pacer;
-            let paced = async {
-                poll_fn(|cx| pacer.poll_ready(cx)).await;
+            let rate_limiter = &mut self.pacer;
+            let throttled_read = async {
+                poll_fn(|cx| rate_limiter.poll_ready(cx)).await;
                 body.frame().await
             };
             tokio::select! {
-                frame = paced => match frame.map(|frame| frame.map(Frame::into_data)) {
+                frame = throttled_read => match frame.map(|frame| frame.map(Frame::into_data)) {
                     Some(Ok(Ok(data))) => return Next::Data(data),
                     // Trailers.
                     Some(Ok(Err(_))) => {}

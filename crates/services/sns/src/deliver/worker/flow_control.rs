@@ -12,14 +12,14 @@ use levada_outbound::Verdict;
 /// An AIMD window: it is halved on each failure, and grows by one on each response. After several consecutive failures,
 /// the endpoint gets one message at a time, with backoff.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct FlowControl {
     window: usize,
     window_max: usize,
     failures_in_a_row: u32,
     not_before: Instant,
 }
 
-impl Pace {
+impl FlowControl {
     pub(super) fn new(window_max: usize, now: Instant) -> Self {
         let window_max = window_max.clamp(1, IN_FLIGHT_MAX);
         Self {
@@ -85,39 +85,54 @@ mod tests {
     #[test]
     fn failing_endpoint_is_limited_to_one_message_until_it_recovers() {
         let now = Instant::now();
-        let mut pace = Pace::new(IN_FLIGHT_MAX, now);
-        assert_eq!(pace.window(), IN_FLIGHT_MAX);
-        pace.note(Verdict::Retry, now);
-        assert_eq!(pace.window(), IN_FLIGHT_MAX / 2);
-        assert_eq!(pace.paused_until(now), None);
+        let mut flow_control = FlowControl::new(IN_FLIGHT_MAX, now);
+        assert_eq!(flow_control.window(), IN_FLIGHT_MAX);
+        flow_control.note(Verdict::Retry, now);
+        assert_eq!(flow_control.window(), IN_FLIGHT_MAX / 2);
+        assert_eq!(flow_control.paused_until(now), None);
         for _ in 1..FAILURES_TO_FAILING {
-            pace.note(Verdict::Retry, now);
+            flow_control.note(Verdict::Retry, now);
         }
-        assert_eq!(pace.health(), EndpointHealth::Failing);
-        assert_eq!(pace.window(), IN_FLIGHT_FAILING_MAX);
-        assert_eq!(pace.paused_until(now), Some(now + FAILING_PAUSE_MIN));
+        assert_eq!(flow_control.health(), EndpointHealth::Failing);
+        assert_eq!(flow_control.window(), IN_FLIGHT_FAILING_MAX);
+        assert_eq!(
+            flow_control.paused_until(now),
+            Some(now + FAILING_PAUSE_MIN)
+        );
         for _ in 0..100 {
-            pace.note(Verdict::Retry, now);
+            flow_control.note(Verdict::Retry, now);
         }
-        assert_eq!(pace.paused_until(now), Some(now + FAILING_PAUSE_MAX));
-        pace.note(Verdict::Delivered, now);
-        assert_eq!(pace.health(), EndpointHealth::Healthy);
-        assert_eq!((pace.window(), pace.paused_until(now)), (2, None));
+        assert_eq!(
+            flow_control.paused_until(now),
+            Some(now + FAILING_PAUSE_MAX)
+        );
+        flow_control.note(Verdict::Delivered, now);
+        assert_eq!(flow_control.health(), EndpointHealth::Healthy);
+        assert_eq!(
+            (flow_control.window(), flow_control.paused_until(now)),
+            (2, None)
+        );
         for _ in 0..100 {
-            pace.note(Verdict::Delivered, now);
+            flow_control.note(Verdict::Delivered, now);
         }
-        assert_eq!(pace.window(), IN_FLIGHT_MAX);
+        assert_eq!(flow_control.window(), IN_FLIGHT_MAX);
     }
 
     #[test]
     fn rejections_and_skipped_attempts_leave_endpoint_healthy() {
         let now = Instant::now();
-        let mut pace = Pace::new(4, now);
+        let mut flow_control = FlowControl::new(4, now);
         for _ in 0..10 {
-            pace.note(Verdict::Never, now);
-            pace.note(Verdict::NotTried, now);
+            flow_control.note(Verdict::Never, now);
+            flow_control.note(Verdict::NotTried, now);
         }
-        assert_eq!((pace.health(), pace.window()), (EndpointHealth::Healthy, 4));
-        assert_eq!(pace.paused_until(now), Some(now + FAILING_PAUSE_MAX));
+        assert_eq!(
+            (flow_control.health(), flow_control.window()),
+            (EndpointHealth::Healthy, 4)
+        );
+        assert_eq!(
+            flow_control.paused_until(now),
+            Some(now + FAILING_PAUSE_MAX)
+        );
     }
 }

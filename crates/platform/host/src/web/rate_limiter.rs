@@ -10,13 +10,13 @@ use crate::quotas::Quotas;
 
 /// Limits the rate of one stream.
 #[derive(Debug)]
-pub struct Pacer {
+pub struct RateLimiter {
     quotas: Quotas,
     account: AccountId,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
-impl Pacer {
+impl RateLimiter {
     /// Creates a limiter for a stream that counts against `account`.
     pub fn new(quotas: &Quotas, account: AccountId) -> Self {
         Self {

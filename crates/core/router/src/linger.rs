@@ -14,9 +14,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The shortest wait: Tokio's timers have millisecond resolution.
-pub(crate) const GATHER: Duration = Duration::from_millis(1);
+pub(crate) const LINGER_MIN: Duration = Duration::from_millis(1);
 /// The longest wait, regardless of the last commit's latency, which may have included an election.
-const GATHER_MAX: Duration = Duration::from_millis(10);
+const LINGER_MAX: Duration = Duration::from_millis(10);
 /// With fewer callers than this, being in step is probably a coincidence.
 const IN_STEP_CALLERS_MIN: usize = 4;
 /// The number of overlapping proposals on a single-node cluster: while one is written, the callers of the other get
@@ -88,11 +88,11 @@ struct Expected {
 impl Expected {
     /// The wait of a proposal whose first command arrives at `now`.
     fn wait(self, now: Instant) -> Wait {
-        let mut until = self.responded_at + (self.took / 2).clamp(GATHER, GATHER_MAX);
+        let mut until = self.responded_at + (self.took / 2).clamp(LINGER_MIN, LINGER_MAX);
         // A later command is not treated as the first of the returning callers.
-        let back_by = self.responded_at + (2 * self.took).clamp(2 * GATHER, GATHER_MAX);
+        let back_by = self.responded_at + (2 * self.took).clamp(2 * LINGER_MIN, LINGER_MAX);
         if self.is_in_step && now < back_by {
-            until = until.max(now + self.took.min(GATHER_MAX));
+            until = until.max(now + self.took.min(LINGER_MAX));
         }
         let commands = self.commands;
         Wait { commands, until }
@@ -100,7 +100,7 @@ impl Expected {
 }
 
 #[derive(Default)]
-pub(crate) struct Pace {
+pub(crate) struct Linger {
     /// The number of commands in the last proposal.
     last_count: usize,
     /// The estimated number of concurrent callers: the peak of batched plus in-flight commands.
@@ -110,14 +110,14 @@ pub(crate) struct Pace {
     expected: Option<Expected>,
 }
 
-impl Pace {
+impl Linger {
     /// Whether a single node benefits from overlapping proposals.
     pub(crate) fn overlaps(&self) -> bool {
         self.quickest < SLOW_COMMIT
     }
 
     /// Records the commit latency of a proposal of `bytes` bytes.
-    pub(crate) fn committed(&mut self, bytes: usize, took: Duration) {
+    pub(crate) fn record_commit(&mut self, bytes: usize, took: Duration) {
         self.quickest = if bytes > SMALL_BYTES_MAX {
             Duration::ZERO
         } else {
@@ -143,12 +143,12 @@ impl Pace {
             Some(expected) => return expected.wait(now),
             None => self.last_count,
         };
-        let until = now + GATHER;
+        let until = now + LINGER_MIN;
         Wait { commands, until }
     }
 
     /// Records that `count` commands were batched while `in_flight` commands were in flight.
-    pub(crate) fn gathered(&mut self, count: usize, in_flight: usize) {
+    pub(crate) fn record_batch(&mut self, count: usize, in_flight: usize) {
         self.expected = None;
         self.last_count = count;
         let fewer = self.callers - self.callers.div_ceil(usize::from(DECAY));
@@ -162,29 +162,29 @@ mod tests {
 
     const COMMIT: Duration = Duration::from_millis(8);
 
-    fn waits(pace: &Pace) -> (usize, Duration) {
-        let wait = pace.wait(false);
+    fn waits(linger: &Linger) -> (usize, Duration) {
+        let wait = linger.wait(false);
         (wait.commands, wait.until - Instant::now())
     }
 
     #[tokio::test(start_paused = true)]
     async fn proposal_waits_for_both_queued_and_returning_callers() {
-        let mut pace = Pace::default();
-        pace.record_responses(12, 9, COMMIT);
-        assert_eq!(waits(&pace), (21, COMMIT / 2));
-        pace.gathered(21, 0);
-        pace.record_responses(21, 0, Duration::from_secs(1));
-        assert_eq!(waits(&pace), (21, GATHER_MAX));
-        pace.record_responses(1, 0, COMMIT);
-        assert_eq!(waits(&pace).0, 1, "a single caller never waits");
+        let mut linger = Linger::default();
+        linger.record_responses(12, 9, COMMIT);
+        assert_eq!(waits(&linger), (21, COMMIT / 2));
+        linger.record_batch(21, 0);
+        linger.record_responses(21, 0, Duration::from_secs(1));
+        assert_eq!(waits(&linger), (21, LINGER_MAX));
+        linger.record_responses(1, 0, COMMIT);
+        assert_eq!(waits(&linger).0, 1, "a single caller never waits");
     }
 
     #[tokio::test(start_paused = true)]
     async fn no_wait_for_callers_that_completed_long_ago() {
-        let mut pace = Pace::default();
-        pace.record_responses(10, 0, COMMIT);
-        tokio::time::advance(GATHER_MAX).await;
-        assert_eq!(waits(&pace).1, Duration::ZERO);
+        let mut linger = Linger::default();
+        linger.record_responses(10, 0, COMMIT);
+        tokio::time::advance(LINGER_MAX).await;
+        assert_eq!(waits(&linger).1, Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
@@ -194,48 +194,48 @@ mod tests {
             (IN_STEP_CALLERS_MIN - 1, 0, Duration::ZERO),
             (20, 1, Duration::ZERO),
         ] {
-            let mut pace = Pace::default();
-            pace.record_responses(completed, waiting, COMMIT);
+            let mut linger = Linger::default();
+            linger.record_responses(completed, waiting, COMMIT);
             tokio::time::advance(COMMIT).await;
-            assert_eq!(waits(&pace), (completed + waiting, wait));
+            assert_eq!(waits(&linger), (completed + waiting, wait));
         }
     }
 
     #[test]
     fn proposals_overlap_unless_all_small_commits_are_slow() {
-        let mut pace = Pace::default();
-        for (bytes, took) in [(1, GATHER), (SMALL_BYTES_MAX + 1, COMMIT)] {
-            pace.committed(1, COMMIT);
-            assert!(pace.overlaps());
-            (0..DECAY).for_each(|_| pace.committed(1, COMMIT));
-            assert!(!pace.overlaps());
-            pace.committed(bytes, took);
-            assert!(pace.overlaps());
+        let mut linger = Linger::default();
+        for (bytes, took) in [(1, LINGER_MIN), (SMALL_BYTES_MAX + 1, COMMIT)] {
+            linger.record_commit(1, COMMIT);
+            assert!(linger.overlaps());
+            (0..DECAY).for_each(|_| linger.record_commit(1, COMMIT));
+            assert!(!linger.overlaps());
+            linger.record_commit(bytes, took);
+            assert!(linger.overlaps());
         }
     }
 
     #[test]
     fn overlapping_proposal_waits_for_half_of_a_decaying_caller_estimate() {
-        let awaited = |pace: &Pace| pace.wait(true).commands;
-        let mut pace = Pace::default();
-        assert_eq!(awaited(&pace), 0);
-        pace.gathered(1, 0);
-        assert_eq!(awaited(&pace), 1, "a single caller never waits");
-        pace.gathered(63, 1);
-        assert_eq!(awaited(&pace), 32);
+        let awaited = |linger: &Linger| linger.wait(true).commands;
+        let mut linger = Linger::default();
+        assert_eq!(awaited(&linger), 0);
+        linger.record_batch(1, 0);
+        assert_eq!(awaited(&linger), 1, "a single caller never waits");
+        linger.record_batch(63, 1);
+        assert_eq!(awaited(&linger), 32);
         let mut iterations = 0;
-        while awaited(&pace) > 1 {
-            pace.gathered(1, 0);
-            assert!(awaited(&pace) < 32);
+        while awaited(&linger) > 1 {
+            linger.record_batch(1, 0);
+            assert!(awaited(&linger) < 32);
             iterations += 1;
         }
         assert!(iterations < 60, "{iterations}");
-        assert_eq!(pace.wait(false).commands, 1);
+        assert_eq!(linger.wait(false).commands, 1);
     }
 
     #[tokio::test(start_paused = true)]
     async fn backoff_skips_waits_only_after_timeouts_under_light_load() {
-        let until = Instant::now() + GATHER;
+        let until = Instant::now() + LINGER_MIN;
         for (commands, arrived, expected) in [(2, 1, 6), (2, 2, 100), (LIGHT_LOAD_COMMANDS, 1, 100)]
         {
             let (mut backoff, wait) = (Backoff::default(), Wait { commands, until });

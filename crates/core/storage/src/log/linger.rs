@@ -27,9 +27,9 @@ const EVICT_AFTER_SYNCS: u32 = 8;
 
 /// A shared flag that says whether a log's disk is currently slow. Clones do not keep the log open.
 #[derive(Clone, Debug, Default)]
-pub struct Slowness(Arc<AtomicBool>);
+pub struct SlowDiskFlag(Arc<AtomicBool>);
 
-impl Slowness {
+impl SlowDiskFlag {
     /// Whether syncs, rather than CPU time, are the bottleneck.
     pub fn is_slow(&self) -> bool {
         self.0.load(Relaxed)
@@ -42,7 +42,7 @@ impl Slowness {
 }
 
 /// The recent write timing of a partition.
-struct Habit {
+struct WritePattern {
     completed_at: Instant,
     /// Moving average of the time from a completed write to the partition's next operation.
     pause: Duration,
@@ -50,20 +50,20 @@ struct Habit {
 
 /// Tracks sync latency and the write patterns of partitions, and derives the linger time.
 #[derive(Default)]
-pub(super) struct Pace {
+pub(super) struct Linger {
     /// Moving average of the sync latency.
     sync: Duration,
-    slowness: Slowness,
-    habits: BTreeMap<PartitionId, Habit>,
+    slow_disk: SlowDiskFlag,
+    patterns: BTreeMap<PartitionId, WritePattern>,
     /// Partitions of the last batch that the next one waits for.
     expected: BTreeSet<PartitionId>,
     until: Option<Instant>,
 }
 
-impl Pace {
-    pub(super) fn new(slowness: Slowness) -> Self {
+impl Linger {
+    pub(super) fn new(slow_disk: SlowDiskFlag) -> Self {
         Self {
-            slowness,
+            slow_disk,
             ..Self::default()
         }
     }
@@ -82,30 +82,30 @@ impl Pace {
         };
         let sync = (7 * self.sync + took.min(most)) / 8;
         self.sync = sync;
-        self.slowness.set(sync >= SLOW_SYNC);
+        self.slow_disk.set(sync >= SLOW_SYNC);
         self.expected.clear();
         if sync < SLOW_SYNC {
-            return self.habits.clear();
+            return self.patterns.clear();
         }
         let pause_max = 2 * sync;
         for (partition, queued_at) in queued {
-            let habit = self.habits.entry(partition).or_insert(Habit {
+            let pattern = self.patterns.entry(partition).or_insert(WritePattern {
                 completed_at: now,
                 pause: pause_max,
             });
             // Only a partition's first operation in a batch ends a pause.
-            if habit.completed_at < now {
-                let pause = queued_at.saturating_duration_since(habit.completed_at);
-                habit.pause = (3 * habit.pause + pause.min(pause_max)) / 4;
-                habit.completed_at = now;
+            if pattern.completed_at < now {
+                let pause = queued_at.saturating_duration_since(pattern.completed_at);
+                pattern.pause = (3 * pattern.pause + pause.min(pause_max)) / 4;
+                pattern.completed_at = now;
                 // Waiting longer would cost the others as much as it saves this one.
-                if habit.pause < (sync * 4 / 5).min(WAIT_MAX) {
+                if pattern.pause < (sync * 4 / 5).min(WAIT_MAX) {
                     self.expected.insert(partition);
                 }
             }
         }
-        self.habits
-            .retain(|_, habit| now - habit.completed_at < EVICT_AFTER_SYNCS * sync);
+        self.patterns
+            .retain(|_, pattern| now - pattern.completed_at < EVICT_AFTER_SYNCS * sync);
         self.until = Some(now + sync.min(WAIT_MAX));
     }
 
@@ -122,7 +122,7 @@ impl Pace {
 }
 
 #[cfg(test)]
-impl Pace {
+impl Linger {
     /// Creates a state that waits for `partition` until `until`.
     pub(super) fn expecting(partition: PartitionId, until: Instant) -> Self {
         Self {
@@ -145,7 +145,7 @@ mod tests {
     /// Simulates partitions that each write again after their pause, on a disk whose syncs take `sync`. Returns the end
     /// time, and the mean latency of each partition's last entry.
     fn run(
-        pace: &mut Pace,
+        linger: &mut Linger,
         sync: Duration,
         pauses: &[Duration],
         mut now: Instant,
@@ -158,38 +158,43 @@ mod tests {
             queue.sort_by_key(|(_, at)| *at);
             let mut batch = Vec::new();
             for (partition, at) in queue {
-                let starts_at = now + pace.wait(0, now).unwrap_or_default();
+                let starts_at = now + linger.wait(0, now).unwrap_or_default();
                 if at > starts_at && !batch.is_empty() {
                     break;
                 }
                 now = now.max(at);
-                pace.arrived(partition);
+                linger.arrived(partition);
                 batch.push((partition, at));
             }
-            now += pace.wait(0, now).unwrap_or_default() + sync;
+            now += linger.wait(0, now).unwrap_or_default() + sync;
             for (partition, at) in &batch {
                 let n = partition.0 as usize;
                 (waited[n], due[n]) = (now - *at, now + pauses[n]);
             }
-            pace.written(batch, 0, sync, now);
+            linger.written(batch, 0, sync, now);
         }
         (now, waited.iter().sum::<Duration>() / waited.len() as u32)
     }
 
     /// Returns a state that has just completed writes of partitions 0 and 1 and expects both, and the time at that
     /// point.
-    fn expecting_two(now: Instant) -> (Pace, Instant) {
-        let mut pace = Pace::default();
-        let (now, _) = run(&mut pace, SYNC, &[MS; 2], now);
-        assert_eq!(pace.expected.len(), 2);
-        (pace, now)
+    fn expecting_two(now: Instant) -> (Linger, Instant) {
+        let mut linger = Linger::default();
+        let (now, _) = run(&mut linger, SYNC, &[MS; 2], now);
+        assert_eq!(linger.expected.len(), 2);
+        (linger, now)
     }
 
     #[test]
     fn busy_partitions_wait_for_only_one_sync() {
         for count in [1, 2, 3, 8] {
             for sync in [3 * MS, SYNC, 100 * MS] {
-                let (_, waited) = run(&mut Pace::default(), sync, &vec![MS; count], Instant::now());
+                let (_, waited) = run(
+                    &mut Linger::default(),
+                    sync,
+                    &vec![MS; count],
+                    Instant::now(),
+                );
                 assert_eq!(waited, sync, "{count} partitions");
             }
         }
@@ -198,52 +203,52 @@ mod tests {
     #[test]
     fn no_linger_on_fast_disk_or_after_long_pauses() {
         for (sync, pause) in [(MS, MS / 10), (SYNC, SYNC), (100 * MS, WAIT_MAX)] {
-            let mut pace = Pace::default();
-            let (now, _) = run(&mut pace, sync, &[pause; 3], Instant::now());
-            assert_eq!(pace.wait(0, now), None, "{sync:?}, {pause:?}");
-            assert_eq!(pace.slowness.is_slow(), sync > MS);
+            let mut linger = Linger::default();
+            let (now, _) = run(&mut linger, sync, &[pause; 3], Instant::now());
+            assert_eq!(linger.wait(0, now), None, "{sync:?}, {pause:?}");
+            assert_eq!(linger.slow_disk.is_slow(), sync > MS);
         }
     }
 
     #[test]
     fn linger_ends_on_last_arrival_large_batch_or_timeout() {
-        let (mut pace, now) = expecting_two(Instant::now());
-        let left = pace.wait(WAITING_BYTES_MAX, now).unwrap();
+        let (mut linger, now) = expecting_two(Instant::now());
+        let left = linger.wait(WAITING_BYTES_MAX, now).unwrap();
         assert!(SYNC - left < MS / 100, "{left:?}");
-        assert_eq!(pace.wait(WAITING_BYTES_MAX + 1, now), None);
-        assert_eq!(pace.wait(0, now + left), None);
-        pace.arrived(PartitionId(1));
-        assert_eq!(pace.wait(0, now + MS), Some(left - MS));
-        pace.arrived(PartitionId(0));
-        assert_eq!(pace.wait(0, now), None);
-        let (now, _) = run(&mut pace, 100 * MS, &[MS; 2], now);
-        assert_eq!(pace.wait(0, now), Some(WAIT_MAX));
+        assert_eq!(linger.wait(WAITING_BYTES_MAX + 1, now), None);
+        assert_eq!(linger.wait(0, now + left), None);
+        linger.arrived(PartitionId(1));
+        assert_eq!(linger.wait(0, now + MS), Some(left - MS));
+        linger.arrived(PartitionId(0));
+        assert_eq!(linger.wait(0, now), None);
+        let (now, _) = run(&mut linger, 100 * MS, &[MS; 2], now);
+        assert_eq!(linger.wait(0, now), Some(WAIT_MAX));
     }
 
     #[test]
     fn idle_partition_is_awaited_once_and_then_evicted() {
-        let (mut pace, mut now) = expecting_two(Instant::now());
+        let (mut linger, mut now) = expecting_two(Instant::now());
         for _ in 0..EVICT_AFTER_SYNCS {
-            pace.written([(PartitionId(0), now + MS)], 0, SYNC, now + MS + SYNC);
+            linger.written([(PartitionId(0), now + MS)], 0, SYNC, now + MS + SYNC);
             now += MS + SYNC;
-            pace.arrived(PartitionId(0));
-            assert_eq!(pace.wait(0, now), None);
+            linger.arrived(PartitionId(0));
+            assert_eq!(linger.wait(0, now), None);
         }
-        assert_eq!(pace.habits.len(), 1);
+        assert_eq!(linger.patterns.len(), 1);
     }
 
     #[test]
     fn single_stall_or_large_batches_do_not_mark_disk_slow() {
-        let mut pace = Pace::default();
-        let (now, _) = run(&mut pace, MS, &[MS], Instant::now());
-        pace.written([], 0, 5_000 * MS, now);
-        (0..ITERATIONS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, SYNC, now));
-        assert!(!pace.slowness.is_slow());
-        (0..ITERATIONS).for_each(|_| pace.written([], SMALL_BYTES_MAX, SYNC, now));
-        assert!(pace.slowness.is_slow());
-        (0..ITERATIONS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, MS, now));
+        let mut linger = Linger::default();
+        let (now, _) = run(&mut linger, MS, &[MS], Instant::now());
+        linger.written([], 0, 5_000 * MS, now);
+        (0..ITERATIONS).for_each(|_| linger.written([], SMALL_BYTES_MAX + 1, SYNC, now));
+        assert!(!linger.slow_disk.is_slow());
+        (0..ITERATIONS).for_each(|_| linger.written([], SMALL_BYTES_MAX, SYNC, now));
+        assert!(linger.slow_disk.is_slow());
+        (0..ITERATIONS).for_each(|_| linger.written([], SMALL_BYTES_MAX + 1, MS, now));
         assert!(
-            !pace.slowness.is_slow(),
+            !linger.slow_disk.is_slow(),
             "a fast large batch shows that the disk is fast"
         );
     }

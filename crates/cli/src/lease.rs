@@ -127,7 +127,8 @@ async fn applications(of: &Of) -> Result<String, Error> {
         return Ok(format!("{}\n", json!({ "applications": documents })));
     }
     if documents.is_empty() {
-        of.note_empty("applications with a lease table").await?;
+        of.print_empty_hint("applications with a lease table")
+            .await?;
     }
     let mut out = String::new();
     align(&mut out, &rows);

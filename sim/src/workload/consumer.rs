@@ -88,7 +88,7 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
         .filter_map(|m| to_delivery(queue, m))
         .collect();
     if !deliveries.is_empty() {
-        shared.note(Event::Received {
+        shared.record(Event::Received {
             queue: plan.name,
             started_ms,
             at_ms: trace::now_ms(),
@@ -121,7 +121,7 @@ async fn delete(
     claimed_until_ms: u64,
 ) {
     for delivery in &deliveries {
-        shared.note(Event::DeleteStarted {
+        shared.record(Event::DeleteStarted {
             queue: plan.name,
             delivery: *delivery,
         });
@@ -140,7 +140,7 @@ async fn delete(
     };
     for (delivery, result) in deliveries.into_iter().zip(results) {
         if result == DeleteResult::Deleted {
-            shared.note(Event::DeleteAcknowledged {
+            shared.record(Event::DeleteAcknowledged {
                 delivery,
                 claimed_until_ms,
                 at_ms: trace::now_ms(),
@@ -156,7 +156,7 @@ async fn put_back(
     deliveries: &[Delivery],
 ) {
     for delivery in deliveries {
-        shared.note(Event::ReleaseStarted {
+        shared.record(Event::ReleaseStarted {
             delivery: *delivery,
         });
     }
@@ -175,7 +175,7 @@ async fn put_back(
     // Without a response, the change may still be applied at any later time.
     if let Some(Ok(_)) = response {
         for delivery in deliveries {
-            shared.note(Event::ReleaseAcknowledged {
+            shared.record(Event::ReleaseAcknowledged {
                 delivery: *delivery,
             });
         }

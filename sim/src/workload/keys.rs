@@ -46,14 +46,14 @@ pub(super) async fn run(shared: Arc<Shared>) {
         let is_whole = shared.drains();
         let (key, is_acknowledged) = replace(&shared, last.clone(), &mut random).await;
         let made = KeyEvent::Made { key: key.clone() };
-        shared.note(Event::Key(made));
+        shared.record(Event::Key(made));
         if let Some(last) = last.filter(|_| is_acknowledged) {
             let at_ms = trace::now_ms();
             let ended = KeyEvent::Ended {
                 key: last.clone(),
                 at_ms,
             };
-            shared.note(Event::Key(ended));
+            shared.record(Event::Key(ended));
             try_everywhere(&shared, &last, is_whole).await;
             is_last = is_whole;
         }
@@ -117,7 +117,7 @@ async fn try_everywhere(shared: &Shared, key: &str, was_whole: bool) {
             is_let_in: response.flatten(),
             is_whole,
         };
-        shared.note(Event::Key(tried));
+        shared.record(Event::Key(tried));
     }
 }
 

@@ -131,7 +131,7 @@ impl Shared {
     }
 
     /// Records an event for the invariants and the trace.
-    pub(crate) fn note(&self, event: Event) {
+    pub(crate) fn record(&self, event: Event) {
         event!(self.trace, "{event:?}");
         self.backups.record(&event);
         self.last_event_ms.store(trace::now_ms(), Ordering::Relaxed);

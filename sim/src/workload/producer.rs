@@ -81,7 +81,7 @@ pub(super) async fn send(
     number: u64,
     group: Option<u64>,
 ) -> bool {
-    shared.note(Event::SendStarted {
+    shared.record(Event::SendStarted {
         queue: plan.name,
         number,
     });
@@ -94,7 +94,7 @@ pub(super) async fn send(
         })
         .await;
     if let Some(Err(RouteError::DiskFull | RouteError::Overloaded)) = sent {
-        shared.note(Event::SendRejected { number });
+        shared.record(Event::SendRejected { number });
     }
     let Some(Ok(sent)) = sent else {
         return false;
@@ -102,7 +102,7 @@ pub(super) async fn send(
     let Some(sent) = sent.first() else {
         return false;
     };
-    shared.note(Event::SendAcknowledged {
+    shared.record(Event::SendAcknowledged {
         queue: plan.name,
         number,
         group,

@@ -228,8 +228,8 @@ mod tests {
         assert_eq!(worst(&areas), Severity::Warning);
         assert_eq!(words(&areas), "a\n  ok       one\n  warning  two\nb\n");
         assert_eq!(document(&areas).findings[1].severity, "warning");
-        let noted = vec![("a", vec![Finding::fine("one"), Finding::note("two")])];
-        assert_eq!(document(&noted).severity, "ok");
-        assert_eq!(document(&noted).findings[1].severity, "note");
+        let with_note = vec![("a", vec![Finding::fine("one"), Finding::note("two")])];
+        assert_eq!(document(&with_note).severity, "ok");
+        assert_eq!(document(&with_note).findings[1].severity, "note");
     }
 }

@@ -111,7 +111,7 @@ fn reject<T>(line: usize, why: impl Into<String>) -> Result<T, Problem> {
 }
 
 impl Reader {
-    fn note(&mut self, line: usize, said: &str) {
+    fn add_note(&mut self, line: usize, said: &str) {
         self.notes.push((line, format!("line {line}: {said}")));
     }
 
@@ -130,7 +130,7 @@ impl Reader {
             if !names.contains(&target) && names.contains(&fifo) {
                 target = fifo;
             } else if !names.contains(&target) {
-                self.note(
+                self.add_note(
                     line,
                     &format!(
                         "{target}, the dead-letter queue of {queue}, is not defined in this file; \
@@ -164,7 +164,7 @@ impl Reader {
             "aws" => "select the region and account with --region and --access-key",
             _ => "the setting applies only to the ElasticMQ server",
         };
-        self.note(found.line, &format!("{key} is not imported: {said}"));
+        self.add_note(found.line, &format!("{key} is not imported: {said}"));
     }
 
     fn queue(&mut self, name: &str, found: &Found) -> Result<Queue, Problem> {
@@ -206,7 +206,7 @@ impl Reader {
                 );
             }
         } else if is_by_content == Some(true) {
-            self.note(
+            self.add_note(
                 line,
                 &format!(
                     "contentBasedDeduplication of {name} is not imported: it applies only to FIFO \
@@ -255,7 +255,7 @@ impl Reader {
                      that contain a dot"
                 }
             };
-            self.note(
+            self.add_note(
                 found.line,
                 &format!("{key} of {name} is not imported: {said}"),
             );
@@ -283,7 +283,7 @@ impl Reader {
         };
         let whole = amount.trunc();
         if unit == Unit::Time && whole != amount {
-            self.note(
+            self.add_note(
                 line,
                 &format!(
                     "{name} of {queue} is {text}, which is {whole} whole seconds; as in \

@@ -65,13 +65,13 @@ impl Importer<'_> {
         }
         for stream in &desired.streams {
             let done = self.stream(stream).await;
-            self.note("stream", &stream.name, done)?;
+            self.record_outcome("stream", &stream.name, done)?;
         }
         Ok(())
     }
 
     /// Adds a row with an outcome. Returns an error only if no further call can succeed.
-    pub(super) fn note(
+    pub(super) fn record_outcome(
         &mut self,
         kind: &'static str,
         name: &str,
@@ -117,7 +117,7 @@ impl Importer<'_> {
         for queue in ordered {
             match self.queue_if_missing(queue).await {
                 Ok(is_new) => known.push((queue, is_new)),
-                Err(error) => self.note("queue", &queue.name, Err(error))?,
+                Err(error) => self.record_outcome("queue", &queue.name, Err(error))?,
             }
         }
         for (queue, is_new) in known {
@@ -126,7 +126,7 @@ impl Importer<'_> {
             } else {
                 self.queue(queue, is_new).await
             };
-            self.note("queue", &queue.name, done)?;
+            self.record_outcome("queue", &queue.name, done)?;
         }
         Ok(())
     }

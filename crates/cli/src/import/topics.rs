@@ -31,7 +31,7 @@ impl Importer<'_> {
             Err(error) => {
                 for topic in topics {
                     let rejected = (Outcome::Rejected(error.to_string()), Vec::new());
-                    self.note("topic", &topic.name, Ok(rejected))?;
+                    self.record_outcome("topic", &topic.name, Ok(rejected))?;
                 }
                 return Ok(());
             }
@@ -50,7 +50,7 @@ impl Importer<'_> {
             };
             let there = match there {
                 Err(error) => {
-                    self.note("topic", &desired.name, Err(error))?;
+                    self.record_outcome("topic", &desired.name, Err(error))?;
                     continue;
                 }
                 Ok(there) => there,
@@ -59,14 +59,14 @@ impl Importer<'_> {
                 Some((arn, topic)) => self.topic(desired, arn, topic, is_new).await,
                 None => Ok((Outcome::Made, Vec::new())),
             };
-            self.note("topic", &desired.name, done)?;
+            self.record_outcome("topic", &desired.name, done)?;
             for subscription in &desired.subscriptions {
                 let done = self
                     .subscription(desired, subscription, there.as_ref())
                     .await;
                 let (protocol, endpoint) = (&subscription.protocol, &subscription.endpoint);
                 let name = format!("{} -> {protocol} {endpoint}", desired.name);
-                self.note("subscription", &name, done)?;
+                self.record_outcome("subscription", &name, done)?;
             }
         }
         Ok(())

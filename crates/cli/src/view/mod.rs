@@ -64,7 +64,7 @@ impl Of {
     }
 
     /// Explains an empty list on standard error: another region or account may have entries.
-    pub(crate) async fn note_empty(&self, what: &str) -> Result<(), Error> {
+    pub(crate) async fn print_empty_hint(&self, what: &str) -> Result<(), Error> {
         let client = self.client().await?;
         Ok(writeln!(
             std::io::stderr(),
@@ -142,7 +142,7 @@ impl Of {
                 || key.to_owned(),
                 |prefix| format!("{key} whose names begin with {prefix}"),
             );
-            self.note_empty(&what).await?;
+            self.print_empty_hint(&what).await?;
         }
         shown(&self.at, document, table)
     }

@@ -56,7 +56,7 @@ impl Listing {
         let document = of.pages(&format!("{group}/list"), &key, &request).await?;
         if !of.at.json && document.get(&key) == Some(&json!([])) {
             let qualifier = self.text.as_ref().map_or("", |_| "matching ");
-            of.note_empty(&format!("{qualifier}{plural}")).await?;
+            of.print_empty_hint(&format!("{qualifier}{plural}")).await?;
         }
         super::shown(&of.at, &document, table)
     }

@@ -205,7 +205,7 @@ async fn list(filter: &Filter) -> Result<String, Error> {
         } else {
             "schedules"
         };
-        of.note_empty(what).await?;
+        of.print_empty_hint(what).await?;
     }
     shown(&of.at, &json!(all), table)
 }

@@ -30,7 +30,7 @@ impl State {
 impl Watcher for State {
     fn claimable(&self, router: &Router, queue: QueueId, partition: PartitionId) {
         let catalog = router.catalog();
-        if !self.queues.note_ready(catalog, queue, partition)
+        if !self.queues.mark_ready(catalog, queue, partition)
             && catalog.read(|rows| rows.topic(queue.0).is_some() || rows.next_queue_id() <= queue)
         {
             self.topics.fan_out_added.notify_one();

@@ -121,8 +121,8 @@ async fn poll_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
     let mut queried_at: Option<Instant> = None;
     loop {
         tokio::time::sleep(QUERY_INTERVAL).await;
-        let is_noted = state.removed.borrow().is_some();
-        let is_well = !is_noted && router.is_healthy(router.catalog().group().leader());
+        let is_removal_known = state.removed.borrow().is_some();
+        let is_well = !is_removal_known && router.is_healthy(router.catalog().group().leader());
         if is_well && queried_at.is_some_and(|at| at.elapsed() < HEALTHY_QUERY_INTERVAL) {
             continue;
         }

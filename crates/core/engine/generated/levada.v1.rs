@@ -2092,7 +2092,7 @@ pub mod catalog {
         #[prost(message, tag = "7")]
         UpdateMoveTask(super::UpdateMoveTask),
         #[prost(message, tag = "8")]
-        NotePurge(super::NotePurge),
+        RecordPurge(super::RecordPurge),
         #[prost(message, tag = "9")]
         SetMember(super::SetMember),
         #[prost(message, tag = "10")]
@@ -2250,7 +2250,7 @@ pub struct UntagQueue {
     pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NotePurge {
+pub struct RecordPurge {
     #[prost(uint64, tag = "1")]
     pub queue: u64,
 }

@@ -451,7 +451,7 @@ impl Group {
     }
 
     /// Records that Raft has accepted a heartbeat, which postpones the next election.
-    pub(crate) fn note_heartbeat(&self) {
+    pub(crate) fn record_heartbeat(&self) {
         self.heard_leader.store(true, Ordering::Relaxed);
     }
 

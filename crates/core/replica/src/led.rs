@@ -366,7 +366,7 @@ async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let follower = Follower::start_with(&dir.path().join("data"), TIMEOUT_MS).await;
     // Otherwise the timer could expire before the first tick on a slow machine.
-    follower.group.note_heartbeat();
+    follower.group.record_heartbeat();
     follower.group.watch_for_elections();
     let voters = tokio::net::TcpListener::bind("127.0.0.1:0")
         .await

@@ -48,13 +48,13 @@ pub fn check_count(tags: &Tags, noun: &'static str) -> Result<(), TooManyTags> {
         .ok_or(TooManyTags(noun))
 }
 
-/// The tags that a request sets, for [`Caller::note_tags`].
+/// The tags that a request sets, for [`Caller::set_request_tags`].
 pub fn added<T: AsRef<str>>(tags: impl IntoIterator<Item = (T, T)>) -> Vec<NamedTag> {
     let named = |(key, value): (T, T)| (key.as_ref().to_owned(), Some(value.as_ref().to_owned()));
     tags.into_iter().map(named).collect()
 }
 
-/// The tags that a request removes, for [`Caller::note_tags`].
+/// The tags that a request removes, for [`Caller::set_request_tags`].
 pub fn removed(keys: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<NamedTag> {
     keys.into_iter()
         .map(|key| (key.as_ref().to_owned(), None))

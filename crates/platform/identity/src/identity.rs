@@ -268,14 +268,14 @@ impl Identity {
             let started = Instant::now();
             self.broker.catch_up_catalog().await?;
             *last_catch_up = Some(started);
-            self.note_current(started);
+            self.mark_current(started);
             Ok(())
         };
         let result = tokio::time::timeout(CATCH_UP_TIMEOUT, catch_up).await;
         result.unwrap_or(Err(RouteError::Unavailable))
     }
 
-    fn note_current(&self, at: Instant) {
+    fn mark_current(&self, at: Instant) {
         self.lease.renew(at, self.broker.membership_view());
     }
 
@@ -314,7 +314,7 @@ impl Identity {
         loop {
             let started = Instant::now();
             if self.broker.catch_up_catalog().await.is_ok() {
-                self.note_current(started);
+                self.mark_current(started);
             }
             let is_enforced = self.mode() == AuthMode::Enforce;
             tokio::time::sleep(if is_enforced {

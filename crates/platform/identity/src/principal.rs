@@ -277,7 +277,7 @@ impl Principal {
     }
 
     /// Caches an allow decision if the policies are unconditional.
-    fn note_allowed(&self, action: &str, resource: &str) {
+    fn cache_allow(&self, action: &str, resource: &str) {
         if !self.is_unconditional() {
             return;
         }
@@ -309,7 +309,7 @@ impl Principal {
         };
         policies.authorize(request)?;
         if resource.is_none() && !policies.is_foreign {
-            self.note_allowed(request.action, request.resource);
+            self.cache_allow(request.action, request.resource);
         }
         Ok(())
     }

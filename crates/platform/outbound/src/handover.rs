@@ -42,7 +42,7 @@ impl Handover {
         report
     }
 
-    fn note(is_open: bool) {
+    fn set(is_open: bool) {
         // Does nothing outside an attempt.
         let _ = CURRENT.try_with(|current| current.0.store(is_open, Ordering::Relaxed));
     }
@@ -50,12 +50,12 @@ impl Handover {
 
 /// Marks the current delivery as in doubt. Call it just before sending the message.
 pub fn mark_sending() {
-    Handover::note(true);
+    Handover::set(true);
 }
 
 /// Clears the flag. Call it when the endpoint has responded, or the message was never sent.
 pub fn settled() {
-    Handover::note(false);
+    Handover::set(false);
 }
 
 #[cfg(test)]

@@ -264,7 +264,7 @@ impl<'a> Call<'a> {
             }
             Err(error) => match gateway.host() {
                 Ok(host) if is_reported => {
-                    host.access.reports.note(&caller.arn(), action, &error);
+                    host.access.reports.record(&caller.arn(), action, &error);
                     Ok(caller)
                 }
                 _ => {

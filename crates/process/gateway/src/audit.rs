@@ -103,12 +103,12 @@ impl Pending {
 
     /// Records the call's outcome, if it is a change or was denied. `error` is the error's code and message.
     pub(crate) async fn end(mut self, error: Option<(&str, &str)>) {
-        if self.note(error) {
+        if self.record(error) {
             self.audit.flush().await;
         }
     }
 
-    fn note(&mut self, error: Option<(&str, &str)>) -> bool {
+    fn record(&mut self, error: Option<(&str, &str)>) -> bool {
         let Some(call) = self.call.take() else {
             return false;
         };
@@ -117,7 +117,7 @@ impl Pending {
             error,
             request_id: self.request_id.as_str(),
         };
-        self.audit.note(call, &end)
+        self.audit.record(call, &end)
     }
 }
 
@@ -126,7 +126,7 @@ impl Drop for Pending {
         let is_made = self.caller.is_some() && self.call.as_ref().is_some_and(|c| c.is_change);
         let why = "The client disconnected before the response was sent. The change may have been applied.";
         if is_made
-            && self.note(Some(("Unanswered", why)))
+            && self.record(Some(("Unanswered", why)))
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             let audit = Arc::clone(&self.audit);
@@ -235,7 +235,7 @@ impl Audit {
             error: operator.is_err().then_some(("AccessDenied", "")),
             request_id: request_id.as_str(),
         };
-        if self.note(call, &end) {
+        if self.record(call, &end) {
             self.flush().await;
         }
     }
@@ -261,7 +261,7 @@ impl Audit {
             error: Some(("AccessDenied", denial.reason)),
             request_id: request_id.as_str(),
         };
-        if self.note(call, &end) {
+        if self.record(call, &end) {
             self.flush().await;
         }
     }
@@ -277,7 +277,7 @@ impl Audit {
     }
 
     /// Buffers a call's record, if it is a change or was denied. Returns whether there is something to write.
-    fn note(&self, call: Call, end: &End<'_>) -> bool {
+    fn record(&self, call: Call, end: &End<'_>) -> bool {
         let is_denied = end.is_denied();
         if !call.is_change && !is_denied {
             return false;

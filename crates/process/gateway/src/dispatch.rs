@@ -51,7 +51,7 @@ pub(crate) async fn handle(
         response = response::head_of(response);
     }
     if is_h2 {
-        response = response::in_frames(response, streams::note_move);
+        response = response::in_frames(response, streams::record_progress);
     }
     response::of_request(response, in_flight)
 }

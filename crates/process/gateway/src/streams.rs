@@ -34,7 +34,7 @@ where
 
 /// Records that hyper polled the next chunk of a response, so the client has read the earlier ones. Has no effect
 /// outside an HTTP/2 request's task.
-pub(crate) fn note_move() {
+pub(crate) fn record_progress() {
     let _ = HAS_MOVED.try_with(|moved| moved.set(true));
 }
 
@@ -86,13 +86,13 @@ mod tests {
             "a long poll is not a stall"
         );
         let stalled = async {
-            note_move();
+            record_progress();
             std::future::pending::<()>().await;
         };
         assert_eq!(seconds(stalled).await, 30);
         let slow = async {
             for _ in 0..10 {
-                note_move();
+                record_progress();
                 sleep(Duration::from_secs(20)).await;
             }
         };

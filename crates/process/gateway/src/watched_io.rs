@@ -30,7 +30,7 @@ impl<S> WatchedIo<S> {
         }
     }
 
-    fn note<T>(&self, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn record_write<T>(&self, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         match &outcome {
             Poll::Pending => self.connection.write_stalled(),
             Poll::Ready(_) => self.connection.bytes_written(),
@@ -61,7 +61,7 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
         let outcome = Pin::new(&mut self.io).poll_write(cx, buf);
-        self.note(outcome)
+        self.record_write(outcome)
     }
 
     fn poll_write_vectored(
@@ -74,7 +74,7 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
             Some(joined) => io.poll_write(cx, joined),
             None => io.poll_write_vectored(cx, bufs),
         };
-        self.note(outcome)
+        self.record_write(outcome)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -84,7 +84,7 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // TLS buffers bytes before they reach the socket, so some stalls show only in a flush.
         let outcome = Pin::new(&mut self.io).poll_flush(cx);
-        self.note(outcome)
+        self.record_write(outcome)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

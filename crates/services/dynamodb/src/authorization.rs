@@ -15,7 +15,7 @@ pub(crate) fn authorize_account_action(
     if caller.principal().is_none() {
         return Ok(());
     }
-    caller.note_tags(named_tags(request));
+    caller.set_request_tags(named_tags(request));
     let name = match request {
         codec::Request::CreateTable(r) => r.table_name.as_deref().unwrap_or_default(),
         codec::Request::ListTables(_) => "*",

@@ -46,7 +46,8 @@ impl Service for Iam {
         let action = Action::ALL[request.action];
         let request = Request::decode(action, Source::from(&request))?;
         cx.host.access.permit_iam(cx.caller, action.name())?;
-        cx.caller.note_tags(authorization::request_tags(&request));
+        cx.caller
+            .set_request_tags(authorization::request_tags(&request));
         Ok(Box::pin(async move {
             let output = actions::execute(cx.host, cx.caller, &request).await?;
             Ok(Response::Encoded(output.encode(cx.protocol, cx.request_id)))

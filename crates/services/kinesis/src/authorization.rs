@@ -17,7 +17,7 @@ pub(crate) fn authorize_account_action(
     if caller.principal().is_none() {
         return Ok(());
     }
-    caller.note_tags(named_tags(request));
+    caller.set_request_tags(named_tags(request));
     let arn = |kind: &str, name: Option<&str>| {
         caller.regional_arn("kinesis", &format!("{kind}/{}", name.unwrap_or_default()))
     };

@@ -15,7 +15,7 @@ pub(crate) fn authorize_account_action(
     if caller.principal().is_none() {
         return Ok(());
     }
-    caller.note_tags(named_tags(request));
+    caller.set_request_tags(named_tags(request));
     let resource = match request {
         codec::Request::CreateTopic(r) => caller.regional_arn("sns", &r.name),
         // `TargetArn` can name a topic as well.

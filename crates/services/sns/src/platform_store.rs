@@ -36,7 +36,7 @@ pub(crate) struct PlatformEndpoint {
 
 /// An endpoint update that a push platform reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum EndpointNote {
+pub(crate) enum EndpointUpdate {
     /// The app was uninstalled.
     Disabled,
     /// The phone has a new token.
@@ -192,19 +192,19 @@ pub(crate) async fn find_platform_endpoint(
 }
 
 /// Applies an update that a push platform reported, unless the endpoint's token has changed meanwhile.
-pub(crate) async fn note_platform_endpoint(
+pub(crate) async fn update_platform_endpoint(
     broker: &Broker,
     endpoint: &PlatformEndpoint,
-    note: &EndpointNote,
+    update: &EndpointUpdate,
 ) -> Result<(), RouteError> {
     let kind = endpoints_of(&endpoint.arn.application);
     let edit = |attributes: &mut Attributes| {
         if attributes.get(TOKEN) != Some(&endpoint.token) {
             return;
         }
-        let (name, value) = match note {
-            EndpointNote::Disabled => (ENABLED, "false"),
-            EndpointNote::Token(token) => (TOKEN, token.as_str()),
+        let (name, value) = match update {
+            EndpointUpdate::Disabled => (ENABLED, "false"),
+            EndpointUpdate::Token(token) => (TOKEN, token.as_str()),
         };
         attributes.insert(name.to_owned(), value.to_owned());
     };

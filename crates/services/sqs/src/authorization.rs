@@ -15,7 +15,7 @@ pub(crate) fn authorize_account_action(
     if caller.principal().is_none() {
         return Ok(());
     }
-    caller.note_tags(named_tags(request));
+    caller.set_request_tags(named_tags(request));
     let resource = match request {
         codec::Request::CreateQueue(r) => caller.regional_arn("sqs", &r.queue_name),
         codec::Request::ListQueues(_) => caller.regional_arn("sqs", ""),

@@ -42,7 +42,7 @@ pub(crate) async fn execute(
 }
 
 fn get_caller_identity(cx: Context<'_>, actor: &Actor) -> shapes::GetCallerIdentityResponse {
-    cx.caller.note_judged();
+    cx.caller.mark_policy_evaluated();
     let account = cx.caller.account;
     shapes::GetCallerIdentityResponse {
         user_id: Some(actor.user_id(account)),
@@ -56,7 +56,7 @@ async fn get_access_key_info(
     input: shapes::GetAccessKeyInfoRequest,
 ) -> Result<shapes::GetAccessKeyInfoResponse, Failure> {
     cx.host.access.permit_iam(cx.caller, "GetAccessKeyInfo")?;
-    cx.caller.note_judged();
+    cx.caller.mark_policy_evaluated();
     let owner = transact(cx, |tx| Ok(tx.account_of_key(&input.access_key_id))).await?;
     let account = Some(owner.unwrap_or(cx.caller.account).to_string());
     Ok(shapes::GetAccessKeyInfoResponse { account })
@@ -67,7 +67,7 @@ async fn get_session_token(
     actor: &Actor,
     input: shapes::GetSessionTokenRequest,
 ) -> Result<shapes::GetSessionTokenResponse, Failure> {
-    cx.caller.note_judged();
+    cx.caller.mark_policy_evaluated();
     let secs = session_secs(cx, input.duration_seconds);
     let session = match cx.caller.principal() {
         Some(principal) => transact(cx, |tx| Ok(tx.session_token(principal, secs)?)).await?,
@@ -86,7 +86,7 @@ async fn get_federation_token(
         session: &input.name,
         policy: input.policy.as_deref(),
         policy_arns: &policy_arns(input.policy_arns),
-        tags: &note_session_tags(cx, input.tags),
+        tags: &record_session_tags(cx, input.tags),
         ..SessionRequest::default()
     };
     let actor = Actor::Federated {
@@ -120,14 +120,14 @@ async fn assume_role(
         secs: input.duration_seconds,
         policy: input.policy.as_deref(),
         policy_arns: &policy_arns(input.policy_arns),
-        tags: &note_session_tags(cx, input.tags),
+        tags: &record_session_tags(cx, input.tags),
         transitive: &input.transitive_tag_keys.unwrap_or_default(),
         source_identity: input.source_identity.as_deref(),
     };
     let (role, account, mut session) = if let Some(principal) = caller.principal() {
         let context = trust_context(cx, request, input.external_id.as_deref());
         let partition = caller.region.partition();
-        caller.note_judged();
+        caller.mark_policy_evaluated();
         transact(cx, |tx| {
             Ok(tx.assume_role(principal, partition, &context, request)?)
         })
@@ -197,7 +197,7 @@ async fn assume_role_with_web_identity(
         Ok(tx.assume_role_by_token(partition, context, token, request)?)
     })
     .await?;
-    caller.note_judged();
+    caller.mark_policy_evaluated();
     let actor = role_session(web.role, request.session);
     Ok(shapes::AssumeRoleWithWebIdentityResponse {
         credentials: Some(credentials(web.session)),
@@ -234,10 +234,10 @@ fn unverified_session(cx: Context<'_>, actor: &Actor, secs: u32) -> Session {
 }
 
 /// Makes the tags visible to policy conditions, and returns them as pairs.
-fn note_session_tags(cx: Context<'_>, list: Option<Vec<shapes::Tag>>) -> Vec<(String, String)> {
+fn record_session_tags(cx: Context<'_>, list: Option<Vec<shapes::Tag>>) -> Vec<(String, String)> {
     let list = list.into_iter().flatten();
     let pairs: Vec<_> = list.map(|tag| (tag.key, tag.value)).collect();
-    cx.caller.note_tags(tags::added(pairs.clone()));
+    cx.caller.set_request_tags(tags::added(pairs.clone()));
     pairs
 }
 

@@ -156,7 +156,7 @@ impl<'a> View<'a> {
             }
             Err(error) if error.is_silence() => match self.cache.get(&key) {
                 Some((at_ms, document)) => {
-                    self.note_stale(at_ms, error.why);
+                    self.mark_stale(at_ms, error.why);
                     Ok(document)
                 }
                 None => Err(error),
@@ -166,7 +166,7 @@ impl<'a> View<'a> {
     }
 
     /// Records that the page shows data from `at_ms`, and why.
-    pub(crate) fn note_stale(&self, at_ms: u64, why: String) {
+    pub(crate) fn mark_stale(&self, at_ms: u64, why: String) {
         self.stale
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -27,13 +27,13 @@ pub(crate) struct Job {
 }
 
 /// The file that stores the path of a job's savepoint.
-fn note(state: &Path, number: usize) -> PathBuf {
+fn savepoint_file(state: &Path, number: usize) -> PathBuf {
     state.join(format!("job-{number}"))
 }
 
 /// The savepoint from which a job resumes.
 pub(crate) fn remembered(state: Option<&Path>, number: usize) -> Option<String> {
-    let known = fs::read_to_string(note(state?, number)).ok()?;
+    let known = fs::read_to_string(savepoint_file(state?, number)).ok()?;
     Some(known.trim().to_owned()).filter(|known| !known.is_empty())
 }
 
@@ -102,11 +102,11 @@ impl Job {
             state,
         ) {
             (Ok(Ok(savepoint)), Some(state)) => {
-                if let Err(error) = fs::write(note(state, self.number), savepoint) {
+                if let Err(error) = fs::write(savepoint_file(state, self.number), savepoint) {
                     say(&format!(
                         "failed to write {}: {error}; the next run cannot resume from this \
                          savepoint",
-                        note(state, self.number).display()
+                        savepoint_file(state, self.number).display()
                     ));
                 }
             }

@@ -36,7 +36,7 @@ pub(super) async fn call(
     form: Form,
 ) -> Option<Response> {
     let call = shared.take_number();
-    shared.note(Event::Lease(LeaseEvent::Started { call, request }));
+    shared.record(Event::Lease(LeaseEvent::Started { call, request }));
     let pending = shared.access.call(machine, move |broker| async move {
         let table = find(&broker).await?;
         match request {
@@ -57,7 +57,7 @@ pub(super) async fn call(
     });
     match pending.await {
         Some(Ok(response)) => {
-            shared.note(Event::Lease(LeaseEvent::Completed {
+            shared.record(Event::Lease(LeaseEvent::Completed {
                 call,
                 request,
                 response: response.clone(),
@@ -66,9 +66,9 @@ pub(super) async fn call(
         }
         failed => {
             if matches!(failed, Some(Err(Failed::NoTable))) {
-                shared.note(Event::Lease(LeaseEvent::NoTable { machine }));
+                shared.record(Event::Lease(LeaseEvent::NoTable { machine }));
             }
-            shared.note(Event::Lease(LeaseEvent::NoResponse { call }));
+            shared.record(Event::Lease(LeaseEvent::NoResponse { call }));
             None
         }
     }

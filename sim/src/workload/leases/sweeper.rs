@@ -30,7 +30,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     }
     for machine in 0..shared.access.machines() {
         if sweep(&shared, machine).await {
-            shared.note(Event::Lease(LeaseEvent::Swept { machine }));
+            shared.record(Event::Lease(LeaseEvent::Swept { machine }));
         }
     }
     shared.leases.swept.store(true, Ordering::Relaxed);

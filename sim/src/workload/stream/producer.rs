@@ -83,7 +83,7 @@ fn record(number: u64, key: u64, size: Option<usize>) -> Known {
 
 /// Puts the records once, and returns those that were not acknowledged.
 async fn put(shared: &Shared, random: &mut Random, records: Vec<Known>) -> Vec<Known> {
-    shared.note(Event::Stream(StreamEvent::PutStarted {
+    shared.record(Event::Stream(StreamEvent::PutStarted {
         records: records.iter().map(|(sent, _)| *sent).collect(),
     }));
     let machine = random.index(shared.access.machines());
@@ -107,7 +107,7 @@ async fn put(shared: &Shared, random: &mut Random, records: Vec<Known>) -> Vec<K
             left.push(known);
             continue;
         };
-        shared.note(Event::Stream(StreamEvent::PutAcknowledged {
+        shared.record(Event::Stream(StreamEvent::PutAcknowledged {
             number: known.0.number,
             key: known.0.key,
             sequence: Sequence {

@@ -99,7 +99,8 @@ impl Follower {
             .call(machine, move |broker| async move { find(&broker).await });
         let stream = found.await??;
         if self.versions.insert(machine, stream.row.version) != Some(stream.row.version) {
-            self.shared.note(Event::Stream(described(machine, &stream)));
+            self.shared
+                .record(Event::Stream(described(machine, &stream)));
         }
         Some(stream)
     }
@@ -127,16 +128,16 @@ impl Follower {
         self.cursors.put(number, read.next, read.at_end);
         let Some(last) = read.records.last() else {
             if read.at_end {
-                self.note(machine, number, from, &read);
+                self.record(machine, number, from, &read);
             }
             return;
         };
         self.arrived_ms.insert(number, last.sent_at);
-        self.note(machine, number, from, &read);
+        self.record(machine, number, from, &read);
     }
 
-    fn note(&self, machine: MachineId, shard: u32, from: u64, read: &levada_broker::ShardRead) {
-        self.shared.note(Event::Stream(StreamEvent::Read {
+    fn record(&self, machine: MachineId, shard: u32, from: u64, read: &levada_broker::ShardRead) {
+        self.shared.record(Event::Stream(StreamEvent::Read {
             reader: Reader::Follower(self.me),
             machine,
             shard,
@@ -163,7 +164,7 @@ impl Follower {
         let Some(Ok(ends)) = ends.await else {
             return;
         };
-        self.shared.note(Event::Stream(StreamEvent::Searched {
+        self.shared.record(Event::Stream(StreamEvent::Searched {
             shard: number,
             started_ms,
             since_ms,

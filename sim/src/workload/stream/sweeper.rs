@@ -27,7 +27,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let stream = settled(&shared).await;
     for machine in 0..shared.access.machines() {
         if sweep(&shared, machine, &stream).await {
-            shared.note(Event::Stream(StreamEvent::Swept { machine }));
+            shared.record(Event::Stream(StreamEvent::Swept { machine }));
         }
     }
     shared.stream.swept.store(true, Ordering::Relaxed);
@@ -43,7 +43,7 @@ async fn settled(shared: &Shared) -> Arc<Stream> {
         });
         match found.await.flatten() {
             Some(stream) if stream.row.status() == StreamStatus::Active => {
-                shared.note(Event::Stream(described(machine, &stream)));
+                shared.record(Event::Stream(described(machine, &stream)));
                 return stream;
             }
             Some(stream) => event!(shared.trace, "the stream is {:?}", stream.row.status()),
@@ -93,7 +93,7 @@ async fn sweep_shard(shared: &Shared, machine: MachineId, shard: &ShardRow) -> O
             tokio::time::sleep(AGAIN).await;
             continue;
         }
-        shared.note(Event::Stream(StreamEvent::Read {
+        shared.record(Event::Stream(StreamEvent::Read {
             reader: Reader::Sweeper,
             machine,
             shard: shard.number,

@@ -57,7 +57,7 @@ async fn take(
     if received.messages.is_empty() {
         return false;
     }
-    shared.note(Event::Topic(TopicEvent::Arrived {
+    shared.record(Event::Topic(TopicEvent::Arrived {
         queue: name,
         arrivals: received.messages.iter().map(arrival).collect(),
     }));

@@ -77,7 +77,7 @@ async fn publish(
         id[..8].copy_from_slice(&random.within(0..=u64::MAX).to_be_bytes());
         id[8..].copy_from_slice(&message.number.to_be_bytes());
         tried.push((*message, id));
-        shared.note(Event::Topic(TopicEvent::PublishStarted {
+        shared.record(Event::Topic(TopicEvent::PublishStarted {
             number: message.number,
             topic: plan.name,
         }));
@@ -91,7 +91,7 @@ async fn publish(
         return false;
     };
     for (message, published) in messages.iter().zip(published) {
-        shared.note(Event::Topic(TopicEvent::PublishAcknowledged {
+        shared.record(Event::Topic(TopicEvent::PublishAcknowledged {
             number: message.number,
             group: message.group,
             id: head_of(&published.message_id),
@@ -119,7 +119,7 @@ async fn publish_at(
         let mut outgoing = Vec::with_capacity(messages.len());
         for (message, id) in messages {
             let to = addressed(broker, &audience, plan, message.number).await?;
-            shared.note(Event::Topic(TopicEvent::Addressed {
+            shared.record(Event::Topic(TopicEvent::Addressed {
                 number: message.number,
                 id: head_of(id),
                 to: to.iter().map(|(address, _)| *address).collect(),

@@ -62,20 +62,20 @@ impl Subscriber {
         Filter(self.random.within(0..=Filter::COUNT - 1))
     }
 
-    fn note(&self, event: TopicEvent) {
-        self.shared.note(Event::Topic(event));
+    fn record(&self, event: TopicEvent) {
+        self.shared.record(Event::Topic(event));
     }
 
     async fn subscribe(&mut self, queue: &'static str) {
         let (filter, plan) = (self.draw(), self.plan);
         loop {
-            self.note(TopicEvent::SubscribeStarted { queue });
+            self.record(TopicEvent::SubscribeStarted { queue });
             let machine = self.random.index(self.shared.access.machines());
             let pending = self.shared.access.call(machine, move |broker| async move {
                 subscribe(&broker, plan, queue, filter).await
             });
             if let Some(Some((subscription, filter))) = pending.await {
-                self.note(TopicEvent::Subscribed {
+                self.record(TopicEvent::Subscribed {
                     queue,
                     subscription,
                     filter,
@@ -89,7 +89,7 @@ impl Subscriber {
 
     async fn filter(&mut self, subscription: u64) {
         let filter = self.draw();
-        self.note(TopicEvent::SetFilterStarted {
+        self.record(TopicEvent::SetFilterStarted {
             subscription,
             filter,
         });
@@ -99,7 +99,7 @@ impl Subscriber {
                 set_filter(&broker, subscription, filter).await
             });
             if pending.await == Some(true) {
-                self.note(TopicEvent::FilterSet { subscription });
+                self.record(TopicEvent::FilterSet { subscription });
                 return;
             }
             tokio::time::sleep(AGAIN).await;
@@ -111,14 +111,14 @@ impl Subscriber {
             return;
         };
         let plan = self.plan;
-        self.note(TopicEvent::UnsubscribeStarted { subscription });
+        self.record(TopicEvent::UnsubscribeStarted { subscription });
         loop {
             let machine = self.random.index(self.shared.access.machines());
             let pending = self.shared.access.call(machine, move |broker| async move {
                 unsubscribe(&broker, plan, subscription).await
             });
             if pending.await == Some(true) {
-                self.note(TopicEvent::Unsubscribed { subscription });
+                self.record(TopicEvent::Unsubscribed { subscription });
                 return;
             }
             tokio::time::sleep(AGAIN).await;

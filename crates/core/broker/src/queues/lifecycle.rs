@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{
-    self, CatalogError, CreateQueue, DeleteQueue, MoveTaskRow, NotePurge, QueueRow,
+    self, CatalogError, CreateQueue, DeleteQueue, MoveTaskRow, QueueRow, RecordPurge,
     SetQueueAttributes, StartMoveTask, TagQueue, UntagQueue, UpdateMoveTask, catalog,
     catalog_outcome, command, outcome,
 };
@@ -158,7 +158,9 @@ impl Broker {
     pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
         // The queue may have gained partitions since the caller found it.
         let row = match self
-            .change_catalog(catalog::Kind::NotePurge(NotePurge { queue: queue.id.0 }))
+            .change_catalog(catalog::Kind::RecordPurge(RecordPurge {
+                queue: queue.id.0,
+            }))
             .await?
         {
             Ok(catalog_outcome::Kind::Queue(row)) => row,

@@ -138,17 +138,20 @@ impl Broker {
     }
 
     /// Records a failed delivery from a delivery queue, in a partition that this node leads.
-    pub fn note_delivery_failure(
+    pub fn record_delivery_failure(
         &self,
         queue: QueueId,
         partition: PartitionId,
         failure: DeliveryFailure,
     ) {
-        self.state.queues.failures.note((queue, partition), failure);
+        self.state
+            .queues
+            .failures
+            .record((queue, partition), failure);
     }
 
     /// Records that a message was delivered.
-    pub fn note_delivered(&self, queue: QueueId, partition: PartitionId, at: Timestamp) {
+    pub fn record_delivery(&self, queue: QueueId, partition: PartitionId, at: Timestamp) {
         self.state.queues.failures.delivered((queue, partition), at);
     }
 }

@@ -271,7 +271,9 @@ impl Catalog {
             }
             Some(Kind::TagQueue(c)) => self.tag_queue(c, effects).map(queue_outcome),
             Some(Kind::UntagQueue(c)) => self.untag_queue(c, effects).map(queue_outcome),
-            Some(Kind::NotePurge(c)) => self.note_purge(at, c.queue, effects).map(queue_outcome),
+            Some(Kind::RecordPurge(c)) => {
+                self.record_purge(at, c.queue, effects).map(queue_outcome)
+            }
             Some(Kind::StartMoveTask(c)) => {
                 self.start_move_task(at, c, effects).map(move_task_outcome)
             }

@@ -171,7 +171,7 @@ impl Catalog {
     }
 
     /// Records the start of a purge. Fails if another purge started less than a minute ago.
-    pub(super) fn note_purge(
+    pub(super) fn record_purge(
         &mut self,
         at: Timestamp,
         queue: u64,

@@ -157,12 +157,12 @@ impl Catalog {
             .is_none_or(|old| reconfigures(old, &row))
         {
             row.shards_version += 1;
-            self.note_logs(row.stream, effects);
+            self.mark_logs_changed(row.stream, effects);
             let logs = row.shards.iter().map(|shard| QueueId(shard.log));
             effects.catalog_queues.extend(logs);
         }
         effects.catalog_queues.push(QueueId(row.stream));
-        self.note_queues(row.stream, effects);
+        self.mark_queues_changed(row.stream, effects);
         self.count_shards(row.stream, false);
         self.streams.insert(row.clone());
         self.count_shards(row.stream, true);
@@ -276,8 +276,8 @@ impl Catalog {
         stream: u64,
         effects: &mut Effects,
     ) -> Result<(), CommandError> {
-        self.note_logs(stream, effects);
-        self.note_queues(stream, effects);
+        self.mark_logs_changed(stream, effects);
+        self.mark_queues_changed(stream, effects);
         self.count_shards(stream, false);
         self.streams
             .remove(stream)
@@ -286,7 +286,7 @@ impl Catalog {
         Ok(())
     }
 
-    fn note_logs(&self, stream: u64, effects: &mut Effects) {
+    fn mark_logs_changed(&self, stream: u64, effects: &mut Effects) {
         let shards = self.stream(stream).into_iter().flat_map(|row| &row.shards);
         effects
             .catalog_queues
@@ -294,7 +294,7 @@ impl Catalog {
     }
 
     /// Reports a stream's queues as changed: waiting receivers then check whether their queue still exists.
-    fn note_queues(&self, stream: u64, effects: &mut Effects) {
+    fn mark_queues_changed(&self, stream: u64, effects: &mut Effects) {
         let queues = self.stream(stream).into_iter().flat_map(|row| &row.queues);
         let numbers = queues.flat_map(|queue| [queue.queue, queue.queue.saturating_add(1)]);
         effects.catalog_queues.extend(numbers.map(QueueId));

@@ -243,7 +243,7 @@ fn second_purge_within_a_minute_is_rejected() {
         ..Default::default()
     };
     bench.create("a", &[]).unwrap();
-    let purge = || Kind::NotePurge(proto::NotePurge { queue: 1 });
+    let purge = || Kind::RecordPurge(proto::RecordPurge { queue: 1 });
     assert_eq!(bench.row(purge()).unwrap().purged_at, 5);
     bench.at_ms = 60_004;
     assert_eq!(bench.row(purge()), Err(CommandError::PurgeInProgress));

@@ -193,7 +193,7 @@ impl Catalog {
             | Kind::DropSubscription(_)
             | Kind::DropTable(_)
             | Kind::DropTopic(_)
-            | Kind::NotePurge(_)
+            | Kind::RecordPurge(_)
             | Kind::RemoveMember(_)
             | Kind::SetMember(_)
             | Kind::SetValues(_)
@@ -225,7 +225,7 @@ impl Catalog {
             }
             Kind::ChangeMembers(_)
             | Kind::DropSubscription(_)
-            | Kind::NotePurge(_)
+            | Kind::RecordPurge(_)
             | Kind::RemoveMember(_)
             | Kind::SetMember(_)
             | Kind::SetValues(_)

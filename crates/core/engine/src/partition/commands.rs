@@ -327,7 +327,7 @@ impl Partition {
             Entry::Vacant(entry) => entry.insert(Shard::new(config)),
         };
         let next_position = shard.view().next;
-        self.note_queues(id);
+        self.index_stream_queues(id);
         self.reschedule(id);
         Ok(outcome::Kind::ConfigureShard(
             proto::ConfigureShardOutcome { next_position },
@@ -342,7 +342,7 @@ impl Partition {
             }
             shard.tier.expire(u64::MAX, self.at, &mut self.deletions);
             shard.log.drop_all(fx);
-            self.note_queues(id);
+            self.index_stream_queues(id);
         }
         if let Some(table) = self.tables.remove(&id) {
             table.blobs.log.drop_all(fx);

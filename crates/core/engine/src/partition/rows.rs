@@ -249,7 +249,7 @@ impl Partition {
             if let Some(shard) = self.shards.get_mut(&id) {
                 shard.log.finish_load()?;
             }
-            self.note_queues(id);
+            self.index_stream_queues(id);
             self.reschedule(id);
         }
         Ok(())

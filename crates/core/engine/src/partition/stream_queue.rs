@@ -223,7 +223,7 @@ impl Partition {
     }
 
     /// Updates `stream_queues` after a shard was created, changed or dropped.
-    pub(super) fn note_queues(&mut self, log: LogId) {
+    pub(super) fn index_stream_queues(&mut self, log: LogId) {
         let shard = self.shards.get(&log);
         let has = |number: &u64| shard.is_some_and(|shard| shard.queues.contains_key(number));
         self.stream_queues.retain(|number, logs| {

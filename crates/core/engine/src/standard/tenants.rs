@@ -252,7 +252,7 @@ impl TenantQueues {
             *in_flight = in_flight.saturating_sub(1);
             ready.returned.insert(position, history, rank);
         });
-        self.note_returned(tenant, position);
+        self.index_returned(tenant, position);
     }
 
     /// Adds a returned message from a snapshot.
@@ -266,7 +266,7 @@ impl TenantQueues {
         self.change(tenant, |ready, _, _| {
             ready.returned.insert(position, history, rank)
         });
-        self.note_returned(tenant, position);
+        self.index_returned(tenant, position);
     }
 
     /// Counts a claim from a snapshot.
@@ -275,7 +275,7 @@ impl TenantQueues {
     }
 
     /// Records the tenant of a returned message, for `remove_returned`.
-    fn note_returned(&mut self, tenant: TenantId, position: u64) {
+    fn index_returned(&mut self, tenant: TenantId, position: u64) {
         if tenant != UNGROUPED
             && let Some(grouped) = &mut self.grouped
         {

@@ -138,7 +138,7 @@ impl Replicas {
                     "this replica has lost entries that it had confirmed",
                 ));
             }
-            _ => group.note_heartbeat(),
+            _ => group.record_heartbeat(),
         }
         Ok(network::append_reply_to(
             reply.into_stream_result(prev, last),

@@ -286,7 +286,7 @@ impl Writer {
         self.unsynced_bytes += written;
         let end = start + written;
         let full = end >= self.shared.options.segment_bytes;
-        self.note(blocks, locations, number, end, full);
+        self.record_written(blocks, locations, number, end, full);
         match &mut self.current {
             Some(current) if !full => current.offset = end,
             _ => self.current = None,
@@ -309,7 +309,7 @@ impl Writer {
             }
     }
 
-    fn note(
+    fn record_written(
         &mut self,
         blocks: &[ToWrite],
         locations: Vec<BlockLocation>,

@@ -81,7 +81,7 @@ impl Access {
                 .principal()
                 .is_none_or(|principal| principal.is_root() && !policy.is_some_and(denies));
         if is_free {
-            caller.note_judged();
+            caller.mark_policy_evaluated();
         }
         is_free
     }
@@ -99,7 +99,7 @@ impl Access {
         if self.is_free(caller, access_request.owner, policy) {
             return Ok(());
         }
-        caller.note_judged();
+        caller.mark_policy_evaluated();
         let is_allowed = |principal: &Arc<Principal>| {
             principal.is_allowed(access_request.action, access_request.resource)
         };
@@ -143,7 +143,7 @@ impl Access {
                     rejection,
                 ));
                 self.reports
-                    .note(&caller.arn(), access_request.action, &error);
+                    .record(&caller.arn(), access_request.action, &error);
                 as_root()
             }
             decided => decided,
@@ -264,7 +264,7 @@ impl Access {
         error.message
     ).into();
         if caller.is_reported() {
-            self.reports.note(&caller.arn(), action, &error);
+            self.reports.record(&caller.arn(), action, &error);
             return Ok(());
         }
         Err(error)

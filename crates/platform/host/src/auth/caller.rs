@@ -224,14 +224,14 @@ impl Caller {
     }
 
     /// Records that the request has been checked against policies, or needs no check.
-    pub fn note_judged(&self) {
+    pub fn mark_policy_evaluated(&self) {
         if let Some(proved) = &self.proved {
             proved.is_judged.store(true, Ordering::Relaxed);
         }
     }
 
     /// Stores the request's tags for the condition keys of all later policy evaluations.
-    pub fn note_tags(&self, tags: Vec<NamedTag>) {
+    pub fn set_request_tags(&self, tags: Vec<NamedTag>) {
         if let Some(proved) = self.proved.as_ref().filter(|_| !tags.is_empty()) {
             // A request that the tagging API forwards to another service sets the same tags again.
             let _ = proved.tags.set(tags);

@@ -28,7 +28,7 @@ impl Reports {
     }
 
     /// Records a call that was allowed, but that `enforce` mode would reject.
-    pub fn note(&self, caller: &str, action: &str, error: &AwsError) {
+    pub fn record(&self, caller: &str, action: &str, error: &AwsError) {
         self.count.fetch_add(1, Ordering::Relaxed);
         let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (caller.to_owned(), error.query_code);

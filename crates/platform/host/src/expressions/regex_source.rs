@@ -48,7 +48,7 @@ struct Classes {
 }
 
 impl Classes {
-    fn note_flags(&mut self, flags: Option<&Flags>) {
+    fn record_flags(&mut self, flags: Option<&Flags>) {
         self.ignores_case |=
             flags.and_then(|flags| flags.flag_state(Flag::CaseInsensitive)) == Some(true);
     }
@@ -75,8 +75,8 @@ impl ast::Visitor for Classes {
     fn visit_pre(&mut self, ast: &Ast) -> Result<(), Infallible> {
         self.is_large = matches!(ast, Ast::ClassUnicode(_));
         match ast {
-            Ast::Flags(set) => self.note_flags(Some(&set.flags)),
-            Ast::Group(group) => self.note_flags(group.flags()),
+            Ast::Flags(set) => self.record_flags(Some(&set.flags)),
+            Ast::Group(group) => self.record_flags(group.flags()),
             _ => {}
         }
         Ok(())

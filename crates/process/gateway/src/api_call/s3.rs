@@ -155,10 +155,11 @@ async fn execute(
                 gateway.metrics().count_unproved();
                 return Err(error.into());
             }
-            Err(error) => host
-                .access
-                .reports
-                .note(&caller.arn(), call.route.action_name(), &error),
+            Err(error) => {
+                host.access
+                    .reports
+                    .record(&caller.arn(), call.route.action_name(), &error)
+            }
         }
     }
     let caller = Ok(caller);

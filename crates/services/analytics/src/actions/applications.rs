@@ -24,7 +24,7 @@ impl Call<'_> {
     ) -> Result<CreateApplicationResponse, Failure> {
         let new_tags = tags::pairs(input.tags.unwrap_or_default());
         self.caller
-            .note_tags(levada_host::tags::added(new_tags.clone()));
+            .set_request_tags(levada_host::tags::added(new_tags.clone()));
         let key = self.authorize_name(&input.application_name)?;
         self.host
             .access

@@ -45,7 +45,7 @@ impl Call<'_> {
         input: TagResourceRequest,
     ) -> Result<TagResourceResponse, Failure> {
         let tags = pairs(input.tags);
-        self.caller.note_tags(added(tags.clone()));
+        self.caller.set_request_tags(added(tags.clone()));
         let key = self.authorize_arn(&input.resource_arn)?;
         self.change(&key, |row| add(row, &tags)).await?;
         Ok(TagResourceResponse {})
@@ -55,7 +55,7 @@ impl Call<'_> {
         &self,
         input: UntagResourceRequest,
     ) -> Result<UntagResourceResponse, Failure> {
-        self.caller.note_tags(removed(&input.tag_keys));
+        self.caller.set_request_tags(removed(&input.tag_keys));
         let key = self.authorize_arn(&input.resource_arn)?;
         self.change(&key, |row| {
             row.tags.retain(|tag, _| !input.tag_keys.contains(tag));

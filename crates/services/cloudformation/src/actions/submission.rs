@@ -82,7 +82,7 @@ impl Submission<'_> {
         call: &Call<'_>,
         change_set_name: Option<&str>,
     ) -> Result<Option<Stored>, Failure> {
-        call.caller.note_tags(tags::added(
+        call.caller.set_request_tags(tags::added(
             self.tags
                 .unwrap_or_default()
                 .iter()

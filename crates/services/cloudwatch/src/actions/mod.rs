@@ -47,7 +47,7 @@ pub(crate) fn unknown_action(name: &str) -> AwsError {
 }
 
 pub(crate) async fn dispatch(call: &Call<'_>, request: Request) -> Result<Response, Failure> {
-    call.caller.note_tags(tags::in_request(&request));
+    call.caller.set_request_tags(tags::in_request(&request));
     macro_rules! handle {
         ($($action:ident($input:ident) => $output:expr,)*) => {
             match request { $(Request::$action($input) => $output.map(Response::$action),)* }

@@ -12,7 +12,7 @@ use self::call::Call;
 use crate::shapes::{Request, Response};
 
 pub(crate) async fn execute(cx: Context<'_>, request: Request) -> Result<Response, Failure> {
-    cx.caller.note_tags(tags::named_in(&request));
+    cx.caller.set_request_tags(tags::named_in(&request));
     let action = request.action();
     macro_rules! dispatch {
         ($($action:ident => $handler:path,)*) => {

@@ -40,7 +40,7 @@ pub(super) async fn create(
         .with("kms:KeyUsage", usage)
         .with("kms:MultiRegion", is_multi_region);
     let added = input.tags.unwrap_or_default();
-    tags::note(&call, &added);
+    tags::add_to_context(&call, &added);
     call.authorize_account()?;
 
     let mut key = Key {
@@ -111,7 +111,7 @@ pub(super) async fn replicate(
         .for_key(&input.key_id)
         .with(BYPASS_CONDITION_KEY, bypass)
         .with("kms:ReplicaRegion", region);
-    tags::note(&call, &added);
+    tags::add_to_context(&call, &added);
     call.transact(&|tx| {
         let mut key = call.mutable_key(tx)?;
         call.check_enabled(&key)?;

@@ -7,7 +7,7 @@ use crate::call::{Call, Result, paging};
 use crate::shapes::{self, ErrorKind, Tag};
 
 pub(super) async fn tag(call: Call<'_>, input: shapes::TagResourceRequest) -> Result<()> {
-    note(&call, &input.tags);
+    add_to_context(&call, &input.tags);
     let call = call.for_key(&input.key_id);
     call.update_key(&|key| add(&mut key.tags, &input.tags))
         .await?;
@@ -15,7 +15,7 @@ pub(super) async fn tag(call: Call<'_>, input: shapes::TagResourceRequest) -> Re
 }
 
 pub(super) async fn untag(call: Call<'_>, input: shapes::UntagResourceRequest) -> Result<()> {
-    call.caller.note_tags(tags::removed(&input.tag_keys));
+    call.caller.set_request_tags(tags::removed(&input.tag_keys));
     let call = call.for_key(&input.key_id);
     call.update_key(&|key| {
         key.tags.retain(|name, _| !input.tag_keys.contains(name));
@@ -41,9 +41,9 @@ pub(super) async fn list(
 }
 
 /// Makes the tags visible to policy conditions. It must precede authorization.
-pub(super) fn note(call: &Call<'_>, added: &[Tag]) {
+pub(super) fn add_to_context(call: &Call<'_>, added: &[Tag]) {
     let pairs = added.iter().map(|tag| (&tag.tag_key, &tag.tag_value));
-    call.caller.note_tags(tags::added(pairs));
+    call.caller.set_request_tags(tags::added(pairs));
 }
 
 /// Authorizes and validates the tags of a new key.

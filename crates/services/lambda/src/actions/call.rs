@@ -33,7 +33,7 @@ pub(crate) struct Call<'a> {
 impl<'a> Call<'a> {
     pub(crate) fn new(cx: Context<'a>, dispatcher: &'a Dispatcher, request: &Request) -> Self {
         let added = |new: &Option<Tags>| tags::added(new.iter().flatten());
-        cx.caller.note_tags(match request {
+        cx.caller.set_request_tags(match request {
             Request::CreateCodeSigningConfig(input) => added(&input.tags),
             Request::CreateEventSourceMapping(input) => added(&input.tags),
             Request::CreateFunction(input) => added(&input.tags),

@@ -32,7 +32,7 @@ pub(super) async fn create(call: Call<'_>, input: CreateLogGroupRequest) -> Resu
         tags: input.tags.unwrap_or_default(),
         ..Settings::default()
     };
-    call.caller.note_tags(tags::added(&settings.tags));
+    call.caller.set_request_tags(tags::added(&settings.tags));
     call.authorize(name, None, None)?;
     if !settings.tags.is_empty() {
         let authorize = |action| Call { action, ..call }.authorize(name, None, None);

@@ -11,7 +11,7 @@ pub(super) fn list(call: Call<'_>, group: &str) -> Result<Tags, Failure> {
 }
 
 pub(super) async fn add(call: Call<'_>, group: &str, added: &Tags) -> Result<(), Failure> {
-    call.caller.note_tags(tags::added(added));
+    call.caller.set_request_tags(tags::added(added));
     call.update(call.group(group, None)?, &|settings| {
         merge(&mut settings.tags, added, "log group")
             .map_err(|error| ErrorKind::TooManyTags.error(error.to_string()))?;
@@ -21,7 +21,7 @@ pub(super) async fn add(call: Call<'_>, group: &str, added: &Tags) -> Result<(),
 }
 
 pub(super) async fn remove(call: Call<'_>, group: &str, keys: &[String]) -> Result<(), Failure> {
-    call.caller.note_tags(tags::removed(keys));
+    call.caller.set_request_tags(tags::removed(keys));
     call.update(call.group(group, None)?, &|settings| {
         settings.tags.retain(|key, _| !keys.contains(key));
         Ok(())

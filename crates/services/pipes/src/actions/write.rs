@@ -64,7 +64,7 @@ pub(super) async fn create(
         call.host.now_ms(),
         call.host.broker(),
     );
-    call.caller.note_tags(tags::added(&new_tags));
+    call.caller.set_request_tags(tags::added(&new_tags));
     call.host.access.permit_new(
         call.caller,
         "pipes:CreatePipe",
@@ -176,7 +176,7 @@ pub(super) async fn tag(
     call: Call<'_>,
     input: shapes::TagResourceRequest,
 ) -> Result<shapes::TagResourceResponse, Failure> {
-    call.caller.note_tags(tags::added(&input.tags));
+    call.caller.set_request_tags(tags::added(&input.tags));
     call.modify(call.name_in(&input.resource_arn)?, &|row| {
         tags::merge(&mut row.tags, &input.tags, "pipe").map_err(invalid)
     })
@@ -188,7 +188,7 @@ pub(super) async fn untag(
     call: Call<'_>,
     input: shapes::UntagResourceRequest,
 ) -> Result<shapes::UntagResourceResponse, Failure> {
-    call.caller.note_tags(tags::removed(&input.tag_keys));
+    call.caller.set_request_tags(tags::removed(&input.tag_keys));
     call.modify(call.name_in(&input.resource_arn)?, &|row| {
         row.tags.retain(|key, _| !input.tag_keys.contains(key));
         Ok(())

@@ -66,7 +66,7 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
         })?,
     };
     let tags = configuration.tags.validate()?;
-    caller.note_tags(tags::added(&tags));
+    caller.set_request_tags(tags::added(&tags));
     // AWS creates a bucket only through the endpoint of its region, so that region is `aws:RequestedRegion`.
     let mut regional = caller.clone();
     regional.region.clone_from(&region);

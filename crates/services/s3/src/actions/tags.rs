@@ -104,7 +104,7 @@ pub(super) async fn change(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     };
     call.cx
         .caller
-        .note_tags([tags::added(&added), tags::removed(&removed)].concat());
+        .set_request_tags([tags::added(&added), tags::removed(&removed)].concat());
     let merges = matches!(action, Action::TagResource | Action::UntagResource);
     let edit = |bucket: &Bucket| {
         let mut tags = bucket.tags();

@@ -52,7 +52,7 @@ pub(super) async fn create(
     input: shapes::CreateScheduleGroupInput,
 ) -> Result<shapes::CreateScheduleGroupOutput, Failure> {
     let new_tags = input.tags.unwrap_or_default();
-    call.caller.note_tags(tags::added(pairs(&new_tags)));
+    call.caller.set_request_tags(tags::added(pairs(&new_tags)));
     let key = call.authorize(Some(&input.name), None)?;
     call.host
         .access
@@ -211,7 +211,8 @@ pub(super) async fn tag(
     call: Call<'_>,
     input: shapes::TagResourceInput,
 ) -> Result<shapes::TagResourceOutput, Failure> {
-    call.caller.note_tags(tags::added(pairs(&input.tags)));
+    call.caller
+        .set_request_tags(tags::added(pairs(&input.tags)));
     modify(call, tagged(call, &input.resource_arn)?, &|group| {
         Ok(Group {
             tags: merged(group.tags, &input.tags)?,
@@ -226,7 +227,7 @@ pub(super) async fn untag(
     call: Call<'_>,
     input: shapes::UntagResourceInput,
 ) -> Result<shapes::UntagResourceOutput, Failure> {
-    call.caller.note_tags(tags::removed(&input.tag_keys));
+    call.caller.set_request_tags(tags::removed(&input.tag_keys));
     modify(call, tagged(call, &input.resource_arn)?, &|mut group| {
         group.tags.retain(|key, _| !input.tag_keys.contains(key));
         Ok(group)

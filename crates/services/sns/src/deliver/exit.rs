@@ -1,9 +1,9 @@
 //! Sends one message through the transport that the operator has configured, or stores it in the outbox if there is
 //! none.
 
-use crate::platform_store::EndpointNote;
+use crate::platform_store::EndpointUpdate;
 use crate::platform_store::PlatformEndpoint;
-use crate::platform_store::note_platform_endpoint;
+use crate::platform_store::update_platform_endpoint;
 use crate::transport::{Outbound, Senders};
 use levada_broker::Broker;
 use levada_outbound::{EndpointHealth, Fate, NO_FUNCTION_HERE, Report, Verdict};
@@ -66,7 +66,7 @@ impl Exit {
         }
         let report = self.senders.deliver(outbound, health).await;
         if let Some(endpoint) = endpoint {
-            self.note(endpoint, &report.fate).await;
+            self.update_endpoint(endpoint, &report.fate).await;
         }
         if report.verdict == Verdict::Delivered {
             self.store_copy(outbound, entry_info).await;
@@ -109,13 +109,13 @@ impl Exit {
     }
 
     /// Applies the endpoint update that a push platform reported.
-    async fn note(&self, endpoint: &PlatformEndpoint, fate: &Fate) {
-        let note = match fate {
+    async fn update_endpoint(&self, endpoint: &PlatformEndpoint, fate: &Fate) {
+        let change = match fate {
             Fate::Unchanged => return,
-            Fate::Disable => EndpointNote::Disabled,
-            Fate::Replace(token) => EndpointNote::Token(token.clone()),
+            Fate::Disable => EndpointUpdate::Disabled,
+            Fate::Replace(token) => EndpointUpdate::Token(token.clone()),
         };
-        if let Err(error) = note_platform_endpoint(&self.broker, endpoint, &note).await {
+        if let Err(error) = update_platform_endpoint(&self.broker, endpoint, &change).await {
             // The platform will report it again for the next message.
             warn!(%error, endpoint = %endpoint.arn, "failed to update a platform endpoint from the push service's response");
         }

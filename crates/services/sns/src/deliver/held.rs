@@ -41,7 +41,7 @@ impl HeldCopies<'_> {
             let result = self.forward_batch(subscription).await;
             let at = Timestamp::from_millis(broker.now_ms());
             if let Err(detail) = result.unwrap_or_else(|error| Err(error.to_string())) {
-                broker.note_delivery_failure(
+                broker.record_delivery_failure(
                     id,
                     self.partition,
                     DeliveryFailure {
@@ -55,7 +55,7 @@ impl HeldCopies<'_> {
                     .await;
                 return;
             }
-            broker.note_delivered(id, self.partition, at);
+            broker.record_delivery(id, self.partition, at);
         }
     }
 

@@ -197,11 +197,11 @@ impl PartitionInbox {
     }
 
     /// Records the result of an attempt, for operators.
-    fn note(&self, report: &Report) {
+    fn record(&self, report: &Report) {
         let at = Timestamp::from_millis(self.broker.now_ms());
         let (queue, partition) = (self.queue.id, self.partition);
         match report.verdict {
-            Verdict::Delivered => self.broker.note_delivered(queue, partition, at),
+            Verdict::Delivered => self.broker.record_delivery(queue, partition, at),
             Verdict::Retry | Verdict::Unsure | Verdict::Never => {
                 let failure = DeliveryFailure {
                     at,
@@ -210,7 +210,7 @@ impl PartitionInbox {
                     delivered_at: None,
                 };
                 let broker = &self.broker;
-                broker.note_delivery_failure(queue, partition, failure);
+                broker.record_delivery_failure(queue, partition, failure);
             }
             Verdict::NotTried => {}
         }
@@ -366,7 +366,7 @@ impl Inbox for PartitionInbox {
     }
 
     async fn done(&self, claim: &Claim, report: &Report) -> Result<(), InboxError> {
-        self.note(report);
+        self.record(report);
         if !claim.is_confirmation {
             self.count(Counted::Notified);
         }
@@ -379,12 +379,12 @@ impl Inbox for PartitionInbox {
         delay: Duration,
         report: &Report,
     ) -> Result<(), InboxError> {
-        self.note(report);
+        self.record(report);
         self.settled(self.hide(claim, delay).await)
     }
 
     async fn give_up(&self, claim: &Claim, why: GiveUp, report: &Report) -> Result<(), InboxError> {
-        self.note(report);
+        self.record(report);
         let row = self.known().row;
         info!(
             protocol = %row.protocol,

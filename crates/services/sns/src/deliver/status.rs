@@ -77,7 +77,7 @@ impl Status {
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn note(&self, report: &Report, next: Next, dwell: Duration, at: SystemTime) {
+    pub(crate) fn record(&self, report: &Report, next: Next, dwell: Duration, at: SystemTime) {
         let one_more = |number: &AtomicU64| {
             number.fetch_add(1, Ordering::Relaxed);
         };

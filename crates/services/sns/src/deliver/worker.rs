@@ -211,7 +211,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for
         let claimed = loop {
             tokio::select! {
                 biased;
-                Some(ended) = self.attempts.join_next() => self.note(ended),
+                Some(ended) = self.attempts.join_next() => self.record(ended),
                 claimed = &mut claim => break claimed,
             }
         };
@@ -253,7 +253,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             };
             tokio::select! {
                 biased;
-                Some(ended) = self.attempts.join_next() => self.note(ended),
+                Some(ended) = self.attempts.join_next() => self.record(ended),
                 () = tokio::time::sleep_until(resume_at), if free > 0 => {}
             }
         }
@@ -273,7 +273,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
         self.attempts.spawn(attempt.make());
     }
 
-    fn note(&mut self, ended: Result<Ended, JoinError>) {
+    fn record(&mut self, ended: Result<Ended, JoinError>) {
         // An attempt that panicked has recorded no outcome, so its claim will expire.
         let ended = ended.unwrap_or_else(|error| {
             warn!(%error, "a delivery task panicked or was cancelled; the message will be retried");
@@ -283,7 +283,7 @@ impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
             }
         });
         let now = Instant::now();
-        self.flow_control.note(ended.verdict, now);
+        self.flow_control.record(ended.verdict, now);
         // The endpoint's `Retry-After` applies to all messages.
         if let Some(wait) = ended.wait {
             self.flow_control.pause(now + wait);
@@ -363,7 +363,7 @@ where
         };
         let next = self.schedule.next(behind, &report);
         let dwell = self.clock.since(self.claimed.published_at);
-        self.status.note(&report, next, dwell, self.clock.now());
+        self.status.record(&report, next, dwell, self.clock.now());
         self.settle(next, &report).await;
         Ended {
             verdict: report.verdict,

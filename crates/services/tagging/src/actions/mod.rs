@@ -17,8 +17,8 @@ pub(crate) async fn dispatch(
     request: Request,
 ) -> Result<Response, Failure> {
     match &request {
-        Request::TagResources(input) => caller.note_tags(tags::added(&input.tags)),
-        Request::UntagResources(input) => caller.note_tags(tags::removed(&input.tag_keys)),
+        Request::TagResources(input) => caller.set_request_tags(tags::added(&input.tags)),
+        Request::UntagResources(input) => caller.set_request_tags(tags::removed(&input.tag_keys)),
         _ => {}
     }
     host.access

@@ -27,7 +27,7 @@ impl Call<'_> {
         input: CreateStreamInput,
     ) -> Result<CreateStreamOutput, Failure> {
         let tags = input.tags.unwrap_or_default();
-        self.caller.note_tags(tags::added(&tags));
+        self.caller.set_request_tags(tags::added(&tags));
         let (key, created_ms) = (self.key(&input.stream_name), self.host.now_ms());
         let arn = key.arn(created_ms);
         self.authorize(&arn, None)?;

@@ -13,7 +13,7 @@ impl Call<'_> {
         arn: Option<String>,
         tags: Vec<(String, String)>,
     ) -> Result<(), Failure> {
-        self.caller.note_tags(added(tags.clone()));
+        self.caller.set_request_tags(added(tags.clone()));
         let changed = self.change(self.find(name, arn).await?, None, |row| {
             merge(&mut row.tags, tags.clone(), "stream").map_err(|error| {
                 ErrorKind::TagsPerResourceExceededLimit.error(error.to_string())
@@ -29,7 +29,7 @@ impl Call<'_> {
         arn: Option<String>,
         keys: &[String],
     ) -> Result<(), Failure> {
-        self.caller.note_tags(removed(keys));
+        self.caller.set_request_tags(removed(keys));
         let changed = self.change(self.find(name, arn).await?, None, |row| {
             row.tags.retain(|key, _| !keys.contains(key));
             Ok(())

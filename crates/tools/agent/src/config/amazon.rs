@@ -89,7 +89,7 @@ pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
         let name = format!("flow {}", index + 1);
         flows.push(read_flow(Keys::of(flow, &name)?, &mut notes)?);
     }
-    file.note_unknown(&mut notes);
+    file.report_unknown_keys(&mut notes);
     let endpoint = endpoint_of(endpoints, &flows)?;
     if endpoint.is_none() {
         notes.push(
@@ -154,7 +154,7 @@ fn read_flow(mut flow: Keys, notes: &mut Vec<String>) -> Result<WrittenFlow, Str
         let context = format!("{}: dataProcessingOptions", flow.context);
         let mut option = Keys::of(option, &context)?;
         conversions.push(read_option(&mut option)?);
-        option.note_unknown(notes);
+        option.report_unknown_keys(notes);
     }
     let skip_header_lines = flow.number("skipHeaderLines")?.unwrap_or(0);
     let stream = flow.text("kinesisStream")?;
@@ -179,7 +179,7 @@ fn read_flow(mut flow: Keys, notes: &mut Vec<String>) -> Result<WrittenFlow, Str
         max_buffer_bytes: flow.number("maxBufferSizeBytes")?,
         ..WrittenFlow::default()
     };
-    flow.note_unknown(notes);
+    flow.report_unknown_keys(notes);
     Ok(written)
 }
 
@@ -297,7 +297,7 @@ impl Keys {
     }
 
     /// Adds a note for each unknown key.
-    fn note_unknown(self, notes: &mut Vec<String>) {
+    fn report_unknown_keys(self, notes: &mut Vec<String>) {
         let context = &self.context;
         notes.extend(
             self.members

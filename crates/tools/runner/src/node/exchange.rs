@@ -197,7 +197,7 @@ impl Exchange {
     }
 
     /// Records that a slot received an event through an individual request.
-    pub(crate) fn note_work(&self, slot: u32) {
+    pub(crate) fn mark_busy(&self, slot: u32) {
         self.lock().slots.insert(slot, SlotState::Busy);
     }
 

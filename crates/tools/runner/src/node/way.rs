@@ -28,7 +28,7 @@ impl Way {
         let call = next(&self.served, &self.worker, done.cloned());
         let event = self.line.next(&call).await?;
         if event.is_some() {
-            self.exchange.note_work(self.slot);
+            self.exchange.mark_busy(self.slot);
         }
         Ok(event)
     }

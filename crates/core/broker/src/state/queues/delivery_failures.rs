@@ -63,7 +63,7 @@ struct Inner {
 }
 
 impl Failures {
-    pub(crate) fn note(&self, key: Key, failure: DeliveryFailure) {
+    pub(crate) fn record(&self, key: Key, failure: DeliveryFailure) {
         let mut inner = self.lock();
         let number = inner.next;
         inner.next += 1;
@@ -127,15 +127,15 @@ mod tests {
         // A delivery is not recorded unless the queue partition has a failure.
         failures.delivered((queue, partition), Timestamp::from_millis(5));
         assert_eq!(failures.of(queue, partition), None);
-        failures.note((queue, partition), failure(10));
-        failures.note((queue, partition), failure(20));
+        failures.record((queue, partition), failure(10));
+        failures.record((queue, partition), failure(20));
         assert_eq!(failures.of(queue, partition), Some(failure(20)));
         assert_eq!(failures.of(queue, PartitionId(2)), None);
         failures.delivered((queue, partition), Timestamp::from_millis(30));
         let found = failures.of(queue, partition).unwrap();
         assert_eq!(found.delivered_at, Some(Timestamp::from_millis(30)));
         assert_eq!(DeliveryFailure::from_reply(&found.to_reply()), found);
-        failures.note((queue, partition), failure(40));
+        failures.record((queue, partition), failure(40));
         assert_eq!(failures.of(queue, partition), Some(failure(40)));
     }
 
@@ -144,11 +144,11 @@ mod tests {
         let failures = Failures::default();
         let max = FAILURES_MAX as u64;
         for queue in 0..max {
-            failures.note(key(queue, 1), failure(queue));
+            failures.record(key(queue, 1), failure(queue));
         }
         // The first queue fails again, which makes the second one the oldest.
-        failures.note(key(0, 1), failure(max));
-        failures.note(key(max, 2), failure(max + 1));
+        failures.record(key(0, 1), failure(max));
+        failures.record(key(max, 2), failure(max + 1));
         assert_eq!(failures.of(QueueId(0), PartitionId(1)), Some(failure(max)));
         assert_eq!(failures.of(QueueId(1), PartitionId(1)), None);
         assert_eq!(failures.of(QueueId(2), PartitionId(1)), Some(failure(2)));

@@ -43,7 +43,7 @@ impl State {
 
     /// Called when messages of a queue become claimable in a partition that this node leads. Returns whether the local
     /// catalog has the queue.
-    pub(crate) fn note_ready(
+    pub(crate) fn mark_ready(
         &self,
         catalog: &LocalCatalog,
         queue: QueueId,
@@ -57,7 +57,7 @@ impl State {
             None => catalog.is_unheard_of(queue),
         };
         if is_pushed {
-            self.ready.note(queue, partition);
+            self.ready.insert(queue, partition);
         }
         known.is_some()
     }
@@ -70,7 +70,7 @@ impl State {
             p.queues().filter(is_claimable).collect()
         });
         for queue in claimable {
-            self.note_ready(catalog, queue, group.id());
+            self.mark_ready(catalog, queue, group.id());
         }
     }
 }

@@ -14,7 +14,7 @@ pub(crate) struct ReadyPartitions {
 }
 
 impl ReadyPartitions {
-    pub(crate) fn note(&self, queue: QueueId, partition: PartitionId) {
+    pub(crate) fn insert(&self, queue: QueueId, partition: PartitionId) {
         self.lock().insert((queue, partition));
         self.notify.notify_one();
     }

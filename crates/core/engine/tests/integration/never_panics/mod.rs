@@ -409,7 +409,7 @@ fn on_catalog() -> BoxedStrategy<catalog::Kind> {
         2 => update,
         1 => member,
         1 => number().prop_map(|queue| catalog::Kind::DeleteQueue(proto::DeleteQueue { queue })),
-        1 => number().prop_map(|queue| catalog::Kind::NotePurge(proto::NotePurge { queue })),
+        1 => number().prop_map(|queue| catalog::Kind::RecordPurge(proto::RecordPurge { queue })),
         1 => number().prop_map(|node| catalog::Kind::RemoveMember(proto::RemoveMember { node })),
         4 => topics_of_catalog(),
         1 => number().prop_map(|queue| catalog::Kind::UntagQueue(proto::UntagQueue { queue, keys: vec![] })),

@@ -49,7 +49,7 @@ impl Script {
                 let keys = vec![words.plain[2].to_owned()];
                 catalog::Kind::UntagQueue(proto::UntagQueue { queue: id(), keys })
             }
-            "note-purge" => catalog::Kind::NotePurge(proto::NotePurge { queue: id() }),
+            "note-purge" => catalog::Kind::RecordPurge(proto::RecordPurge { queue: id() }),
             "start-move" => catalog::Kind::StartMoveTask(proto::StartMoveTask {
                 source: id(),
                 destination: words.number("to").unwrap_or(0),

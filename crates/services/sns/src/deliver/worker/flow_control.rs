@@ -55,7 +55,7 @@ impl FlowControl {
         self.not_before = self.not_before.max(until);
     }
 
-    pub(super) fn note(&mut self, verdict: Verdict, now: Instant) {
+    pub(super) fn record(&mut self, verdict: Verdict, now: Instant) {
         match verdict {
             // A rejection of one message also shows that the endpoint is alive.
             Verdict::Delivered | Verdict::Never => {
@@ -87,11 +87,11 @@ mod tests {
         let now = Instant::now();
         let mut flow_control = FlowControl::new(IN_FLIGHT_MAX, now);
         assert_eq!(flow_control.window(), IN_FLIGHT_MAX);
-        flow_control.note(Verdict::Retry, now);
+        flow_control.record(Verdict::Retry, now);
         assert_eq!(flow_control.window(), IN_FLIGHT_MAX / 2);
         assert_eq!(flow_control.paused_until(now), None);
         for _ in 1..FAILURES_TO_FAILING {
-            flow_control.note(Verdict::Retry, now);
+            flow_control.record(Verdict::Retry, now);
         }
         assert_eq!(flow_control.health(), EndpointHealth::Failing);
         assert_eq!(flow_control.window(), IN_FLIGHT_FAILING_MAX);
@@ -100,20 +100,20 @@ mod tests {
             Some(now + FAILING_PAUSE_MIN)
         );
         for _ in 0..100 {
-            flow_control.note(Verdict::Retry, now);
+            flow_control.record(Verdict::Retry, now);
         }
         assert_eq!(
             flow_control.paused_until(now),
             Some(now + FAILING_PAUSE_MAX)
         );
-        flow_control.note(Verdict::Delivered, now);
+        flow_control.record(Verdict::Delivered, now);
         assert_eq!(flow_control.health(), EndpointHealth::Healthy);
         assert_eq!(
             (flow_control.window(), flow_control.paused_until(now)),
             (2, None)
         );
         for _ in 0..100 {
-            flow_control.note(Verdict::Delivered, now);
+            flow_control.record(Verdict::Delivered, now);
         }
         assert_eq!(flow_control.window(), IN_FLIGHT_MAX);
     }
@@ -123,8 +123,8 @@ mod tests {
         let now = Instant::now();
         let mut flow_control = FlowControl::new(4, now);
         for _ in 0..10 {
-            flow_control.note(Verdict::Never, now);
-            flow_control.note(Verdict::NotTried, now);
+            flow_control.record(Verdict::Never, now);
+            flow_control.record(Verdict::NotTried, now);
         }
         assert_eq!(
             (flow_control.health(), flow_control.window()),

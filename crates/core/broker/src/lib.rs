@@ -67,7 +67,7 @@ pub use state::queues::delivery_failures::DeliveryFailure;
 pub use state::shutdown::{Shutdown, WorkGuard};
 pub use state::streams::subscriptions::{SubscribeError, SubscriptionKey};
 pub use state::streams::watches::{ShardEnd, StreamView};
-pub use state::topics::subscribers::{Audience, Subscription};
+pub use state::topics::subscribers::{Subscribers, Subscription};
 pub use state::usage::StoredBytes;
 pub use state::{ArrivalObserver, State};
 pub use streams::{

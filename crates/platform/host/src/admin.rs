@@ -22,14 +22,14 @@ pub struct AdminOperation {
     /// Callers need `levada:PERMISSION`, by default the operation's name. If it is None, the service checks permissions itself.
     pub permission: Option<&'static str>,
     /// Which accounts may call it.
-    pub audience: Audience,
+    pub allowed_accounts: AllowedAccounts,
     /// Whether it changes something, and is therefore audited.
     pub is_change: bool,
 }
 
 /// Which accounts may call an admin operation. The operator's account may call all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Audience {
+pub enum AllowedAccounts {
     /// Only the operator's account.
     Operator,
     /// Any account. The gateway sets the request's `access_key` to the caller's account.
@@ -44,7 +44,7 @@ impl AdminOperation {
         Self {
             name,
             permission: Some(name),
-            audience: Audience::OwnAccount,
+            allowed_accounts: AllowedAccounts::OwnAccount,
             is_change: false,
         }
     }
@@ -63,8 +63,11 @@ impl AdminOperation {
     }
 
     /// The same operation, restricted to `allowed_accounts`.
-    pub const fn only_for(self, audience: Audience) -> Self {
-        Self { audience, ..self }
+    pub const fn only_for(self, allowed_accounts: AllowedAccounts) -> Self {
+        Self {
+            allowed_accounts,
+            ..self
+        }
     }
 }
 
@@ -85,7 +88,7 @@ pub struct AdminCall<'a> {
 }
 
 impl AdminCall<'_> {
-    /// Parses the request of an [`Audience::OwnAccount`] operation, and waits for the local catalog to catch up.
+    /// Parses the request of an [`AllowedAccounts::OwnAccount`] operation, and waits for the local catalog to catch up.
     ///
     /// # Errors
     /// The request is malformed, or the catalog is unavailable.

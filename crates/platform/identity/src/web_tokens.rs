@@ -24,7 +24,7 @@ pub(crate) struct Claims {
     pub(crate) sub: String,
     /// The intended recipients.
     #[serde(default)]
-    pub(crate) aud: Audience,
+    pub(crate) aud: AudClaim,
     exp: u64,
     #[serde(default)]
     nbf: u64,
@@ -33,18 +33,18 @@ pub(crate) struct Claims {
 /// The `aud` claim: one client ID, or several.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum Audience {
+pub(crate) enum AudClaim {
     One(String),
     Some(Vec<String>),
 }
 
-impl Default for Audience {
+impl Default for AudClaim {
     fn default() -> Self {
         Self::Some(Vec::new())
     }
 }
 
-impl Audience {
+impl AudClaim {
     pub(crate) fn names(&self) -> &[String] {
         match self {
             Self::One(name) => std::slice::from_ref(name),

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use crate::front::Gateway;
 use levada_host::Caller;
-use levada_host::admin::Audience;
+use levada_host::admin::AllowedAccounts;
 
 /// The largest request that another account may send to a view: a sample record of 1 MiB, and its escapes.
 const REQUEST_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -55,13 +55,15 @@ pub(crate) fn authorize(
             "keys from GetSessionToken and GetFederationToken cannot manage identities; use a long-term key or a role",
         ));
     }
-    let audience = operation.map_or(Audience::Operator, |operation| operation.audience);
+    let allowed_callers = operation.map_or(AllowedAccounts::Operator, |operation| {
+        operation.allowed_accounts
+    });
     if caller.account == gateway.options.shared.default_account
-        || audience == Audience::CheckedByService
+        || allowed_callers == AllowedAccounts::CheckedByService
     {
         return Ok(body.clone());
     }
-    if audience == Audience::Operator {
+    if allowed_callers == AllowedAccounts::Operator {
         return Err(denied("it is reserved for the operator's account"));
     }
     if body.len() > REQUEST_BYTES_MAX {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_admin_model::auth::{Explanation, PolicyResult};
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Audience, ViewError};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, AllowedAccounts, ViewError};
 use levada_host::auth::access::AccessRequest;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::{Caller, Host, random};
@@ -16,7 +16,7 @@ use crate::call::split_principal;
 
 const NAME: &str = "iam/explain";
 pub(crate) const OPERATIONS: &[AdminOperation] =
-    &[AdminOperation::view(NAME).only_for(Audience::CheckedByService)];
+    &[AdminOperation::view(NAME).only_for(AllowedAccounts::CheckedByService)];
 /// IAM's limit for an ARN. It bounds the work of matching wildcards.
 const ARN_BYTES_MAX: usize = 2_048;
 

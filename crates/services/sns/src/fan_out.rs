@@ -90,7 +90,7 @@ impl FanOuts<'_> {
         loop {
             let page = broker.fan_out_page(pending, size).await?;
             let has_pushes = page
-                .audience
+                .subscribers
                 .subscriptions
                 .iter()
                 .any(|one| one.row.queue != 0);

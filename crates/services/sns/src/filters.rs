@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use levada_broker::{Audience, RouteError};
+use levada_broker::{RouteError, Subscribers};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::Record;
 use levada_host::expressions::{Budget, Expressions, WorkLimitExceeded};
@@ -49,24 +49,24 @@ pub(crate) async fn check(
 /// Returns the subscribers whose filter policies match a message.
 pub(crate) async fn narrowed(
     expressions: &Expressions,
-    audience: &Arc<Audience>,
+    subscribers: &Arc<Subscribers>,
     attributes: &MessageAttributeMap,
     texts: &Messages<'_>,
-) -> Result<Result<Arc<Audience>, WorkLimitExceeded>, RouteError> {
-    let policies = policies_of(expressions, audience).await?;
+) -> Result<Result<Arc<Subscribers>, WorkLimitExceeded>, RouteError> {
+    let policies = policies_of(expressions, subscribers).await?;
     if policies.index.is_unfiltered() {
-        return Ok(Ok(audience.clone()));
+        return Ok(Ok(subscribers.clone()));
     }
-    let matching = expressions.evaluate(audience.topic.account, |budget| {
+    let matching = expressions.evaluate(subscribers.topic.account, |budget| {
         policies.matching(attributes, texts, budget)
     });
-    let subscriptions = &audience.subscriptions;
+    let subscriptions = &subscribers.subscriptions;
     Ok(matching.await?.map(|numbers| {
         let found = numbers.into_iter().filter_map(|number| {
             let index = subscriptions.binary_search_by_key(&number, |one| one.row.number);
             subscriptions.get(index.ok()?).cloned()
         });
-        Arc::new(audience.with_only(found.collect()))
+        Arc::new(subscribers.with_only(found.collect()))
     }))
 }
 
@@ -74,10 +74,10 @@ pub(crate) async fn narrowed(
 /// counts as a match.
 pub(crate) async fn narrowed_page(
     expressions: &Expressions,
-    page: &Audience,
+    page: &Subscribers,
     attributes: &MessageAttributeMap,
     texts: &Messages<'_>,
-) -> Audience {
+) -> Subscribers {
     let (filtered, mut matching): (Vec<_>, Vec<_>) = page
         .subscriptions
         .iter()
@@ -114,19 +114,19 @@ pub(crate) async fn narrowed_page(
 /// Returns a read lock on the policies of exactly this version of the topic.
 async fn policies_of(
     expressions: &Expressions,
-    audience: &Arc<Audience>,
+    subscribers: &Arc<Subscribers>,
 ) -> Result<OwnedRwLockReadGuard<Policies>, RouteError> {
-    let cached = audience
+    let cached = subscribers
         .extension::<Arc<RwLock<Policies>>>()
         .ok_or(RouteError::Unavailable)?;
     let policies = cached.clone().read_owned().await;
-    if policies.are_of(audience) {
+    if policies.are_of(subscribers) {
         return Ok(policies);
     }
     drop(policies);
     let mut policies = cached.write_owned().await;
-    if !policies.are_of(audience) {
-        let texts = audience
+    if !policies.are_of(subscribers) {
+        let texts = subscribers
             .subscriptions
             .iter()
             .map(|one| one.row.attribute("FilterPolicy"));
@@ -134,7 +134,9 @@ async fn policies_of(
             .map(|text| SUBSCRIPTION_BYTES + text.map_or(0, str::len))
             .sum();
         expressions
-            .run_sized(audience.topic.account, bytes, || policies.read(audience))
+            .run_sized(subscribers.topic.account, bytes, || {
+                policies.read(subscribers)
+            })
             .await;
     }
     Ok(policies.downgrade())
@@ -152,14 +154,14 @@ struct Policies {
 }
 
 impl Policies {
-    fn are_of(&self, audience: &Audience) -> bool {
-        self.version == Some(audience.topic.row.version)
+    fn are_of(&self, subscribers: &Subscribers) -> bool {
+        self.version == Some(subscribers.topic.row.version)
     }
 
     /// Updates the index to the rows of `subscribers`, which may also be an older version.
-    fn read(&mut self, audience: &Audience) {
+    fn read(&mut self, subscribers: &Subscribers) {
         let mut before = std::mem::take(&mut self.rows).into_iter().peekable();
-        for subscription in &audience.subscriptions {
+        for subscription in &subscribers.subscriptions {
             let row = &subscription.row;
             while let Some(gone) = before.next_if(|old| old.number < row.number) {
                 self.index.remove(&gone.number);
@@ -172,9 +174,9 @@ impl Policies {
         for gone in before {
             self.index.remove(&gone.number);
         }
-        let rows = audience.subscriptions.iter();
+        let rows = subscribers.subscriptions.iter();
         self.rows = rows.map(|one| one.row.clone()).collect();
-        self.version = Some(audience.topic.row.version);
+        self.version = Some(subscribers.topic.row.version);
     }
 
     /// The numbers of the subscriptions that get a message. A policy on the body is matched against the text that its

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use levada_broker::{
-    Audience, Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Topic,
+    Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Subscribers, Topic,
 };
 use levada_engine::proto::Published;
 use levada_host::{Caller, Host};
@@ -124,15 +124,18 @@ impl Publisher<'_> {
             {
                 return self.store(&topic, messages).await;
             }
-            let audience = self.broker.audience(topic).ok_or(RouteError::NoSuchTopic)?;
-            let of_topic = attributes_for_publishing(&audience.topic.row);
+            let subscribers = self
+                .broker
+                .subscribers(topic)
+                .ok_or(RouteError::NoSuchTopic)?;
+            let of_topic = attributes_for_publishing(&subscribers.topic.row);
             let (mut matches, mut copies) = (Vec::with_capacity(messages.len()), 0);
             let mut tally = Tally::default();
             for message in messages {
                 let attributes = message.outgoing.attributes;
                 let selected = match filters::narrowed(
                     &self.host.expressions,
-                    &audience,
+                    &subscribers,
                     attributes,
                     &message.texts,
                 )
@@ -145,16 +148,17 @@ impl Publisher<'_> {
                         ));
                     }
                 };
-                tally.filtered_out += audience.subscriptions.len() - selected.subscriptions.len();
+                tally.filtered_out +=
+                    subscribers.subscriptions.len() - selected.subscriptions.len();
                 copies += selected.subscriptions.len();
-                if copies > direct_copies_max && self.broker.can_defer(&audience.topic) {
-                    return self.store(&audience.topic, messages).await;
+                if copies > direct_copies_max && self.broker.can_defer(&subscribers.topic) {
+                    return self.store(&subscribers.topic, messages).await;
                 }
                 matches.push(selected);
             }
             let mut outgoing = Vec::with_capacity(messages.len());
             let (spans, mut traced) = (
-                self.sample(&audience.topic, Some(&audience), messages),
+                self.sample(&subscribers.topic, Some(&subscribers), messages),
                 Vec::new(),
             );
             for (index, (message, selected)) in messages.iter().zip(matches).enumerate() {
@@ -167,21 +171,21 @@ impl Publisher<'_> {
                 }
                 outgoing.push(copies);
             }
-            let admitted = match admit(self.host, &audience.topic, &mut outgoing, self.caller).await
-            {
-                Ok(admitted) => admitted,
-                Err(error) => return Ok(Err(error)),
-            };
+            let admitted =
+                match admit(self.host, &subscribers.topic, &mut outgoing, self.caller).await {
+                    Ok(admitted) => admitted,
+                    Err(error) => return Ok(Err(error)),
+                };
             tally.delivered = tally.delivered.saturating_sub(admitted.held);
             let published = match (messages, &outgoing[..]) {
                 ([message], [one]) if message.is_once => {
-                    self.broker.publish_once(&audience.topic, one).await
+                    self.broker.publish_once(&subscribers.topic, one).await
                 }
-                _ => self.broker.publish(&audience.topic, &outgoing).await,
+                _ => self.broker.publish(&subscribers.topic, &outgoing).await,
             };
             match published {
                 Ok(published) if published.len() == messages.len() => {
-                    self.count(&audience.topic, messages, &tally);
+                    self.count(&subscribers.topic, messages, &tally);
                     let duplicates = published.iter().filter(|one| one.duplicate);
                     self.broker.count_each(
                         Counted::DeduplicatedByTopic,
@@ -189,13 +193,13 @@ impl Publisher<'_> {
                         duplicates.map(|_| 1),
                     );
                     for (index, span, matched, errors) in traced {
-                        self.trace_published(&audience.topic, span, &published[index]);
+                        self.trace_published(&subscribers.topic, span, &published[index]);
                         if !published[index].duplicate {
                             self.trace_routing(
                                 span.context,
                                 &messages[index],
                                 &Routing {
-                                    all: &audience,
+                                    all: &subscribers,
                                     matched: &matched,
                                     errors: &errors,
                                     copies: &outgoing[index],
@@ -248,16 +252,16 @@ impl Publisher<'_> {
     /// Resolves a message's destinations and builds their variants. Also returns the subscriptions that get no copy.
     async fn addressed(
         &self,
-        audience: &Audience,
+        subscribers: &Subscribers,
         of_topic: &TopicAttributes,
         message: &Message<'_>,
         tally: &mut Tally,
     ) -> Result<(Outgoing, BTreeMap<usize, bool>), RouteError> {
-        let topic = &audience.topic;
+        let topic = &subscribers.topic;
         let archives = of_topic.archive_retention_days.is_some();
         let mut forms = Forms::new(&message.texts, archives);
         let attributes = message.outgoing.attributes.len();
-        let found = recipients::of(self.host, audience, attributes, &mut forms).await?;
+        let found = recipients::of(self.host, subscribers, attributes, &mut forms).await?;
         self.denied.fetch_add(found.denied, Ordering::Relaxed);
         tally.delivered += found.delivered;
         tally.redriven += found.redriven;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use levada_broker::{Audience, Destination, Queue, RouteError, Topic};
+use levada_broker::{Destination, Queue, RouteError, Subscribers, Topic};
 use levada_engine::Subscription;
 use levada_host::Host;
 use levada_host::delivery::{DeliveryError, ErrorKind, Route};
@@ -106,30 +106,34 @@ fn key_of(arn: QueueArn) -> QueueKey {
 /// subscribed queue was deleted or its policy denies the topic, the subscription's dead-letter queue gets the message.
 pub(crate) async fn of(
     host: &Host,
-    audience: &Audience,
+    subscribers: &Subscribers,
     attributes: usize,
     forms: &mut Forms<'_>,
 ) -> Result<Found, RouteError> {
-    let mut found = find(host, audience, attributes, forms).await;
+    let mut found = find(host, subscribers, attributes, forms).await;
     if found.missing + found.denied > 0 {
         // The local catalog must be current before a queue counts as missing or denied.
         host.broker().catch_up_catalog().await?;
-        found = find(host, audience, attributes, forms).await;
+        found = find(host, subscribers, attributes, forms).await;
     }
-    record_status(host, audience, &found).await;
+    record_status(host, subscribers, &found).await;
     Ok(found)
 }
 
 /// Records the subscriptions whose queues get no copy, and those that have recovered.
-async fn record_status(host: &Host, audience: &Audience, found: &Found) {
-    let source = audience.topic.arn();
+async fn record_status(host: &Host, subscribers: &Subscribers, found: &Found) {
+    let source = subscribers.topic.arn();
     if found.errors.is_empty() && !host.deliveries.has_failures(&source) {
         return;
     }
-    for (index, subscription) in audience.subscriptions.iter().enumerate() {
+    for (index, subscription) in subscribers.subscriptions.iter().enumerate() {
         tokio::task::coop::consume_budget().await;
         if subscription.row.queue == 0 {
-            let route = SENDER.route(audience.topic.account, &source, &subscription.row.endpoint);
+            let route = SENDER.route(
+                subscribers.topic.account,
+                &source,
+                &subscription.row.endpoint,
+            );
             let error = found
                 .errors
                 .get(&index)
@@ -168,10 +172,15 @@ pub(crate) struct Found {
     pub(crate) errors: BTreeMap<usize, bool>,
 }
 
-async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut Forms<'_>) -> Found {
+async fn find(
+    host: &Host,
+    subscribers: &Subscribers,
+    attributes: usize,
+    forms: &mut Forms<'_>,
+) -> Found {
     let mut found = Found::default();
-    let (broker, topic, now_ms) = (host.broker(), &audience.topic, host.now_ms());
-    for (index, subscription) in audience.subscriptions.iter().enumerate() {
+    let (broker, topic, now_ms) = (host.broker(), &subscribers.topic, host.now_ms());
+    for (index, subscription) in subscribers.subscriptions.iter().enumerate() {
         if (index + 1).is_multiple_of(SUBSCRIPTIONS_PER_YIELD) {
             tokio::task::yield_now().await;
         }

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use levada_broker::{Audience, Broker, Destination, RouteError, ShardRead, Subscription};
+use levada_broker::{Broker, Destination, RouteError, ShardRead, Subscribers, Subscription};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::{Record, Replay, ReplayOutcome, ReplayStatus, ReplayedMessage};
 use levada_host::Host;
@@ -120,40 +120,40 @@ impl Replaying {
 
     /// Runs one step. It reloads the subscription, its policies and the replay's progress, which may all have changed.
     async fn step(&self) -> Result<Step, RouteError> {
-        let Some(audience) = self.broker.audience(self.topic) else {
+        let Some(subscribers) = self.broker.subscribers(self.topic) else {
             return Ok(Step::Over);
         };
-        let subscriptions = &audience.subscriptions;
+        let subscriptions = &subscribers.subscriptions;
         let index = subscriptions.binary_search_by_key(&self.subscription, |one| one.row.number);
         let Some(subscription) = index.ok().and_then(|index| subscriptions.get(index)) else {
             return Ok(Step::Over);
         };
-        let is_mine = self.broker.leads_archive(&audience.topic);
+        let is_mine = self.broker.leads_archive(&subscribers.topic);
         if subscription.row.replay != self.replay || !is_mine {
             return Ok(Step::Over);
         }
         let policy = replay_policy_of(&subscription.row);
-        let known = self.broker.replay_of(&audience.topic, self.subscription);
+        let known = self.broker.replay_of(&subscribers.topic, self.subscription);
         let known = known.filter(|known| known.replay == self.replay);
         let step = match known {
             Some(known) if known.status() == ReplayStatus::Done => return Ok(Step::Done),
             Some(known) if known.next != 0 => {
-                let waiting = self.broker.waiting_beside_archive(&audience.topic);
+                let waiting = self.broker.waiting_beside_archive(&subscribers.topic);
                 if waiting.is_none_or(|waiting| waiting >= REPLAY_WAITING_ITEMS_MAX) {
                     return Ok(Step::Waits);
                 }
-                let audience = audience.with_only(vec![subscription.clone()]);
+                let subscribers = subscribers.with_only(vec![subscription.clone()]);
                 match self
-                    .next_step(&audience, subscription, policy, known)
+                    .next_step(&subscribers, subscription, policy, known)
                     .await?
                 {
                     Some(step) => step,
                     None => return Ok(Step::Waits),
                 }
             }
-            _ => self.first_step(&audience, policy).await?,
+            _ => self.first_step(&subscribers, policy).await?,
         };
-        let done = self.broker.replay(&audience.topic, step).await?;
+        let done = self.broker.replay(&subscribers.topic, step).await?;
         Ok(match done.status() {
             ReplayStatus::UnderWay => Step::Taken,
             ReplayStatus::Full => Step::Waits,
@@ -165,7 +165,7 @@ impl Replaying {
     /// Builds the first step, which sets the replay's start position.
     async fn first_step(
         &self,
-        audience: &Audience,
+        subscribers: &Subscribers,
         policy: Option<ReplayPolicy>,
     ) -> Result<Replay, RouteError> {
         let start_at = match policy {
@@ -176,7 +176,10 @@ impl Replaying {
                 let from_ms = policy.starting_point.as_millis();
                 let from_ms = from_ms.saturating_sub(REPLAY_CLOCKS_APART_MS);
                 let from = Timestamp::from_millis(from_ms);
-                let ends = self.broker.archive_ends(&audience.topic, Some(from)).await;
+                let ends = self
+                    .broker
+                    .archive_ends(&subscribers.topic, Some(from))
+                    .await;
                 ends?.since
             }
         };
@@ -197,7 +200,7 @@ impl Replaying {
     /// The step that delivers the next messages; None if there are none.
     async fn next_step(
         &self,
-        only: &Audience,
+        only: &Subscribers,
         subscription: &Subscription,
         policy: Option<ReplayPolicy>,
         known: ReplayOutcome,
@@ -318,7 +321,7 @@ impl DestinationCache {
     async fn of(
         &mut self,
         host: &Host,
-        only: &Audience,
+        only: &Subscribers,
         attributes: usize,
     ) -> Result<Option<Destination>, RouteError> {
         let cached = &mut self.0[usize::from(attributes > MESSAGE_ATTRIBUTES_MAX)];

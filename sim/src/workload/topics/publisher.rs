@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Audience, Broker, Destination, Outgoing, PublishError, Queue};
+use levada_broker::{Broker, Destination, Outgoing, PublishError, Queue, Subscribers};
 use levada_engine::proto::Published;
 use levada_types::{AccountId, QueueName, Region};
 
@@ -115,10 +115,10 @@ async fn publish_at(
 ) -> Option<Vec<Published>> {
     let topic = find(broker, plan.name).await?;
     for _ in 0..ADDRESSED_MAX {
-        let audience = broker.audience(topic.row.topic)?;
+        let subscribers = broker.subscribers(topic.row.topic)?;
         let mut outgoing = Vec::with_capacity(messages.len());
         for (message, id) in messages {
-            let to = addressed(broker, &audience, plan, message.number).await?;
+            let to = addressed(broker, &subscribers, plan, message.number).await?;
             shared.record(Event::Topic(TopicEvent::Addressed {
                 number: message.number,
                 id: head_of(id),
@@ -135,7 +135,7 @@ async fn publish_at(
                 destinations: to.into_iter().map(destination).collect(),
             });
         }
-        match broker.publish(&audience.topic, &outgoing).await {
+        match broker.publish(&subscribers.topic, &outgoing).await {
             Ok(published) => return Some(published),
             Err(PublishError::Stale) => {}
             Err(_) => return None,
@@ -164,12 +164,12 @@ fn destination((address, queue): (Address, Arc<Queue>)) -> Destination {
 /// The subscribers whose filters match a message.
 async fn addressed(
     broker: &Broker,
-    audience: &Audience,
+    subscribers: &Subscribers,
     plan: Plan,
     number: u64,
 ) -> Option<Vec<(Address, Arc<Queue>)>> {
     let mut to = Vec::new();
-    for subscription in &audience.subscriptions {
+    for subscription in &subscribers.subscriptions {
         // Computed once per version of the row, as in the SNS API.
         let filter = subscription.derived(|row| row.attribute(FILTER).and_then(|f| f.parse().ok()));
         let filter = Filter((*filter?)?);

@@ -11,7 +11,7 @@ use levada_types::{PartitionId, QueueId, boxed};
 use super::publish::{Outgoing, PublishError};
 use crate::broker::Broker;
 use crate::model::Topic;
-use crate::state::topics::subscribers::Audience;
+use crate::state::topics::subscribers::Subscribers;
 
 /// Fan-outs pause while a partition's outbox has this many items, to leave capacity for direct publishes.
 const OUTBOX_ITEMS_MAX: usize = 16_384;
@@ -45,7 +45,7 @@ impl PendingFanOut {
 /// The next subscriptions of a fan-out.
 pub struct FanOutPage {
     /// The confirmed subscriptions in the page.
-    pub audience: Audience,
+    pub subscribers: Subscribers,
     through: u64,
 }
 
@@ -172,7 +172,7 @@ impl Broker {
         }
         rows.retain(|row| row.is_confirmed());
         Ok(FanOutPage {
-            audience: Audience::of(topic, rows),
+            subscribers: Subscribers::of(topic, rows),
             through,
         })
     }

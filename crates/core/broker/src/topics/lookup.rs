@@ -9,7 +9,7 @@ use levada_types::{AccountId, Region, boxed};
 
 use crate::broker::Broker;
 use crate::model::Topic;
-use crate::state::topics::subscribers::Audience;
+use crate::state::topics::subscribers::Subscribers;
 
 impl Broker {
     /// Finds a topic by name. On a miss, it catches up with the catalog's leader and tries again.
@@ -64,10 +64,10 @@ impl Broker {
     }
 
     /// The subscribers of a topic's latest version in the local catalog, or `None` if the topic was deleted.
-    pub fn audience(&self, topic: u64) -> Option<Arc<Audience>> {
+    pub fn subscribers(&self, topic: u64) -> Option<Arc<Subscribers>> {
         self.state
             .topics
-            .audiences
+            .subscribers
             .latest(self.router.catalog(), topic)
     }
 

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use levada_admin_model::quotas::{AccountQuotas, QuotaList, SetQuotas};
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Audience, Request, ViewError};
+use levada_host::admin::{
+    AdminCall, AdminOperation, AdminResult, AllowedAccounts, Request, ViewError,
+};
 use levada_host::quotas::change_limits;
 use levada_host::{ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_types::AccountId;
@@ -19,8 +21,8 @@ pub(crate) use metrics::write_metrics;
 static API: Api = Api::new("levada-quotas", &[]);
 
 const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("quotas/list").only_for(Audience::Operator),
-    AdminOperation::change("quotas/set").only_for(Audience::Operator),
+    AdminOperation::view("quotas/list").only_for(AllowedAccounts::Operator),
+    AdminOperation::change("quotas/set").only_for(AllowedAccounts::Operator),
     AdminOperation::view("quotas/show"),
 ];
 

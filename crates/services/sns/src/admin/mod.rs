@@ -4,11 +4,11 @@ mod outbox;
 mod topics;
 pub(crate) mod topology;
 
-use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Audience};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, AllowedAccounts};
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
-    AdminOperation::view("outbox/list").only_for(Audience::Operator),
-    AdminOperation::view("outbox/show").only_for(Audience::Operator),
+    AdminOperation::view("outbox/list").only_for(AllowedAccounts::Operator),
+    AdminOperation::view("outbox/show").only_for(AllowedAccounts::Operator),
     AdminOperation::view("topics/list"),
     AdminOperation::view("topics/try"),
     AdminOperation::view("topics/failing"),

@@ -137,16 +137,16 @@ pub(crate) async fn send_page(
         caller: None,
         denied,
     };
-    let topic = &page.audience.topic;
+    let topic = &page.subscribers.topic;
     let selected = filters::narrowed_page(
         &host.expressions,
-        &page.audience,
+        &page.subscribers,
         &attributes,
         &message.texts,
     )
     .await;
     let mut tally = Tally {
-        filtered_out: page.audience.subscriptions.len() - selected.subscriptions.len(),
+        filtered_out: page.subscribers.subscriptions.len() - selected.subscriptions.len(),
         ..Tally::default()
     };
     let (copies, errors) = publisher
@@ -177,7 +177,7 @@ pub(crate) async fn send_page(
             parent,
             &message,
             &Routing {
-                all: &page.audience,
+                all: &page.subscribers,
                 matched: &selected,
                 errors: &errors,
                 copies: &copies[0],
@@ -186,7 +186,7 @@ pub(crate) async fn send_page(
         if !pending.ends_with(page) {
             let detail = format!(
                 "Only the first {} subscriptions of a large topic are traced.",
-                page.audience.subscriptions.len()
+                page.subscribers.subscriptions.len()
             );
             host.tracer
                 .step(parent, StepKind::Omitted, &topic.arn())

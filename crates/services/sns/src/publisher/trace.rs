@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_broker::{Audience, Outgoing, Topic};
+use levada_broker::{Outgoing, Subscribers, Topic};
 use levada_engine::proto::Published;
 use levada_host::trace::{Rejection, Span, SpanContext, StepKind, subscription_target};
 use levada_wire::message::Uuid;
@@ -20,8 +20,8 @@ const SAMPLED_SUBSCRIPTIONS_MAX: usize = 1_024;
 
 /// How one message was routed.
 pub(super) struct Routing<'a> {
-    pub(super) all: &'a Audience,
-    pub(super) matched: &'a Audience,
+    pub(super) all: &'a Subscribers,
+    pub(super) matched: &'a Subscribers,
     /// See [`recipients::Found::errors`].
     pub(super) errors: &'a BTreeMap<usize, bool>,
     pub(super) copies: &'a Outgoing,
@@ -33,7 +33,7 @@ impl Publisher<'_> {
     pub(super) fn sample(
         &self,
         topic: &Topic,
-        audience: Option<&Audience>,
+        subscribers: Option<&Subscribers>,
         messages: &[Message<'_>],
     ) -> Vec<Option<Span>> {
         let tracer = &self.host.tracer;
@@ -42,9 +42,9 @@ impl Publisher<'_> {
                 topic.arn(),
                 tracer.enabled(topic.account).unwrap_or_default(),
             );
-            let subscriptions = audience
+            let subscriptions = subscribers
                 .into_iter()
-                .flat_map(|audience| &audience.subscriptions)
+                .flat_map(|subscribers| &subscribers.subscriptions)
                 .take(SAMPLED_SUBSCRIPTIONS_MAX);
             let best = subscriptions
                 .filter_map(|one| settings.resources.get_key_value(&*one.row.endpoint))

@@ -9,6 +9,6 @@ use crate::model::Topic;
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) by_name: Cached<OwnedName, Topic>,
-    pub(crate) audiences: subscribers::Audiences,
+    pub(crate) subscribers: subscribers::SubscriberCache,
     pub(crate) fan_out_added: tokio::sync::Notify,
 }

@@ -61,7 +61,7 @@ impl Subscription {
 
 /// The confirmed subscriptions of one version of a topic, ordered by ID.
 #[derive(Debug)]
-pub struct Audience {
+pub struct Subscribers {
     /// The topic, in that version.
     pub topic: Arc<Topic>,
     /// Its confirmed subscriptions.
@@ -70,7 +70,7 @@ pub struct Audience {
     extension: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
-impl Audience {
+impl Subscribers {
     /// Creates a snapshot that is not cached.
     pub(crate) fn of(topic: Arc<Topic>, rows: Vec<Arc<Row>>) -> Self {
         Self {
@@ -106,17 +106,17 @@ impl Audience {
 
 /// The latest known subscribers of each topic.
 #[derive(Default)]
-pub(crate) struct Audiences {
-    by_topic: RwLock<HashMap<u64, Arc<Audience>>>,
+pub(crate) struct SubscriberCache {
+    by_topic: RwLock<HashMap<u64, Arc<Subscribers>>>,
 }
 
-impl Audiences {
-    fn get(&self, topic: u64) -> Option<Arc<Audience>> {
+impl SubscriberCache {
+    fn get(&self, topic: u64) -> Option<Arc<Subscribers>> {
         let by_topic = self.by_topic.read().unwrap_or_else(|e| e.into_inner());
         by_topic.get(&topic).cloned()
     }
 
-    fn put(&self, audience: Arc<Audience>, version_of: impl Fn(u64) -> Option<u64>) {
+    fn put(&self, subscribers: Arc<Subscribers>, version_of: impl Fn(u64) -> Option<u64>) {
         let mut by_topic = self.by_topic.write().unwrap_or_else(|e| e.into_inner());
         // Deleted topics and replaced attributes must not retain more memory than their weight accounts for.
         by_topic.retain(|topic, cached| {
@@ -126,37 +126,38 @@ impl Audiences {
                 })
         });
         let others = by_topic.values().map(|cached| cached.weight());
-        if others.sum::<usize>() + audience.weight() > CACHED_MAX {
+        if others.sum::<usize>() + subscribers.weight() > CACHED_MAX {
             by_topic.clear();
         }
-        let topic = audience.topic.row.topic;
-        let is_older = |other: &Arc<Audience>| other.topic.row.version > audience.topic.row.version;
+        let topic = subscribers.topic.row.topic;
+        let is_older =
+            |other: &Arc<Subscribers>| other.topic.row.version > subscribers.topic.row.version;
         if !by_topic.get(&topic).is_some_and(is_older) {
-            by_topic.insert(topic, audience);
+            by_topic.insert(topic, subscribers);
         }
     }
 
     /// The subscribers of a topic's latest version in the local catalog, or `None` if the topic was deleted.
-    pub(crate) fn latest(&self, catalog: &LocalCatalog, topic: u64) -> Option<Arc<Audience>> {
+    pub(crate) fn latest(&self, catalog: &LocalCatalog, topic: u64) -> Option<Arc<Subscribers>> {
         let version_of =
             |topic| catalog.read(|catalog| catalog.topic(topic).map(|row| row.version));
         let version = version_of(topic)?;
         let before = self.get(topic);
-        if let Some(audience) = &before
-            && audience.topic.row.version >= version
+        if let Some(subscribers) = &before
+            && subscribers.topic.row.version >= version
         {
-            return Some(audience.clone());
+            return Some(subscribers.clone());
         }
         let (row, rows) = rows_of(catalog, topic)?;
         let subscriptions = renewed(before.as_deref(), rows);
-        let audience = Arc::new(Audience {
+        let subscribers = Arc::new(Subscribers {
             attribute_weight: subscriptions.iter().map(|one| one.attribute_weight).sum(),
             subscriptions,
             topic: Arc::new(Topic::from_row(row)?),
             extension: before.map_or_else(Arc::default, |before| before.extension.clone()),
         });
-        self.put(audience.clone(), version_of);
-        Some(audience)
+        self.put(subscribers.clone(), version_of);
+        Some(subscribers)
     }
 }
 
@@ -205,8 +206,8 @@ fn pages_of(
 }
 
 /// Wraps rows that are ordered by ID. An unchanged row reuses its [`Subscription`], with the values derived from it.
-fn renewed(before: Option<&Audience>, rows: Vec<Arc<Row>>) -> Vec<Arc<Subscription>> {
-    let before = before.map_or(&[][..], |audience| &audience.subscriptions);
+fn renewed(before: Option<&Subscribers>, rows: Vec<Arc<Row>>) -> Vec<Arc<Subscription>> {
+    let before = before.map_or(&[][..], |subscribers| &subscribers.subscriptions);
     let mut before = before.iter().peekable();
     let renew = |row: Arc<Row>| {
         while before.next_if(|old| old.row.number < row.number).is_some() {}

@@ -16,8 +16,8 @@ async fn an_oversized_publish_is_split_or_rejected() {
         let topic = create_topic(&broker, name, &[]).await;
         let queue = create_queue(&broker, name).await;
         subscribe(&broker, &topic, &queue).await;
-        let audience = broker.audience(topic.row.topic).expect("the topic");
-        let mut destination = destinations(&broker, &audience).await.remove(0);
+        let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
+        let mut destination = destinations(&broker, &subscribers).await.remove(0);
         destination.suffix = vec![b'x'; SUFFIX_BYTES].into();
         let messages = [(1, DESTINATIONS), (2, 0), (3, 1)].map(|(id, count)| Outgoing {
             message_id: [id; 16],
@@ -27,7 +27,7 @@ async fn an_oversized_publish_is_split_or_rejected() {
             destinations: vec![destination.clone(); count],
             span: None,
         });
-        let result = broker.publish(&audience.topic, &messages).await;
+        let result = broker.publish(&subscribers.topic, &messages).await;
         let delivered = if topic.is_fifo() {
             assert_eq!(result, Err(PublishError::TooLarge));
             0

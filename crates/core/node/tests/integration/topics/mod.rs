@@ -45,15 +45,15 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     }
     assert_at_rest(&nodes, &queues).await;
     // A deleted subscription gets no more messages, and a deleted topic accepts no more.
-    let audience = brokers[0].audience(topic.row.topic).expect("the topic");
-    let first = &audience.subscriptions[0].row;
-    let before = brokers[2].audience(topic.row.topic).expect("the topic");
+    let subscribers = brokers[0].subscribers(topic.row.topic).expect("the topic");
+    let first = &subscribers.subscriptions[0].row;
+    let before = brokers[2].subscribers(topic.row.topic).expect("the topic");
     let cached: Arc<AtomicU64> = before.extension().expect("a new cache entry");
     let left = brokers[1].unsubscribe(topic.row.topic, first.number, 0);
     left.await.expect("a leader").expect("the resource exists");
     publish(&brokers[2], &topic, 99, "").await;
     // A value that is cached for the topic is preserved across its versions.
-    let after = brokers[2].audience(topic.row.topic).expect("the topic");
+    let after = brokers[2].subscribers(topic.row.topic).expect("the topic");
     assert!(after.topic.row.version > before.topic.row.version);
     let still: Arc<AtomicU64> = after.extension().expect("the same type");
     assert!(Arc::ptr_eq(&still, &cached));
@@ -70,7 +70,7 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
         destinations: Vec::new(),
         span: None,
     };
-    let rejected = brokers[0].publish(&audience.topic, &[message]).await;
+    let rejected = brokers[0].publish(&subscribers.topic, &[message]).await;
     assert_eq!(rejected, Err(PublishError::Route(RouteError::NoSuchTopic)));
     let region = Region::us_east_1();
     let gone = brokers[0].find_topic(AccountId::DEFAULT, &region, "news");
@@ -144,8 +144,8 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
     let made = broker.subscribe(pending, None).await.expect("a leader");
     let mut row = made.expect("the topic exists").row;
     assert_eq!(row.queue, 0);
-    let audience = broker.audience(topic.row.topic).expect("the topic");
-    assert!(audience.subscriptions.is_empty(), "it is not confirmed");
+    let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
+    assert!(subscribers.subscriptions.is_empty(), "it is not confirmed");
     let found = broker.find_subscription_by_token(&token).await;
     let found = found.expect("a leader").expect("a pending subscription");
     assert_eq!(found.number, row.subscription);
@@ -184,7 +184,7 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
         numbered: false,
         replay: 0,
     };
-    let audience = broker.audience(topic.row.topic).expect("the topic");
+    let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
     for n in 0..3_u8 {
         let message = Outgoing {
             message_id: [n; 16],
@@ -194,7 +194,7 @@ async fn delivery_queue_is_hidden_and_deleted_destination_does_not_block_deliver
             destinations: vec![to(&gone), to(&delivery)],
             span: None,
         };
-        let published = broker.publish(&audience.topic, &[message]).await;
+        let published = broker.publish(&subscribers.topic, &[message]).await;
         assert_eq!(published.expect("a leader").len(), 1);
     }
     let letters = create_queue(&broker, "letters").await;
@@ -241,17 +241,17 @@ async fn publish_once_from_every_node_delivers_one_message() {
     subscribe(&brokers[0], &topic, &queue).await;
     for broker in &brokers {
         broker.catch_up_catalog().await.expect("a leader");
-        let audience = broker.audience(topic.row.topic).expect("the topic");
+        let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
         for number in [1, 2] {
             let message = Outgoing {
                 message_id: [number; 16],
                 group: String::new(),
                 deduplication: None,
                 variants: vec![format!("message {number}").into()],
-                destinations: destinations(broker, &audience).await,
+                destinations: destinations(broker, &subscribers).await,
                 span: None,
             };
-            let published = broker.publish_once(&audience.topic, &message).await;
+            let published = broker.publish_once(&subscribers.topic, &message).await;
             assert_eq!(published.expect("a leader")[0].message_id, [number; 16][..]);
         }
     }

@@ -83,7 +83,7 @@ async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Qu
     let mut step = Replay {
         subscription: number,
         replay: broker
-            .audience(topic.row.topic)
+            .subscribers(topic.row.topic)
             .expect("the topic")
             .subscriptions[0]
             .row

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{
-    Audience, Broker, Destination, Outgoing, PublishError, Queue, ReceiveOptions, RouteError, Topic,
+    Broker, Destination, Outgoing, PublishError, Queue, ReceiveOptions, RouteError, Subscribers,
+    Topic,
 };
 use levada_engine::proto::{CreateQueue, SubscriptionRow, TopicRow};
 use levada_node::Node;
@@ -78,9 +79,9 @@ pub(crate) async fn subscribe(broker: &Broker, topic: &Topic, queue: &Queue) -> 
 }
 
 /// A destination for every subscription; the endpoint is a queue's name.
-pub(crate) async fn destinations(broker: &Broker, audience: &Audience) -> Vec<Destination> {
+pub(crate) async fn destinations(broker: &Broker, subscribers: &Subscribers) -> Vec<Destination> {
     let mut destinations = Vec::new();
-    for subscription in &audience.subscriptions {
+    for subscription in &subscribers.subscriptions {
         let name: QueueName = subscription.row.endpoint.parse().expect("a name");
         let queue = broker
             .find_queue(AccountId::DEFAULT, &Region::us_east_1(), &name)
@@ -105,7 +106,7 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
     let mut message_id = [0; 16];
     message_id[..8].copy_from_slice(&number.to_be_bytes());
     loop {
-        let Some(audience) = broker.audience(topic.row.topic) else {
+        let Some(subscribers) = broker.subscribers(topic.row.topic) else {
             broker.catch_up_catalog().await.expect("a leader");
             continue;
         };
@@ -114,10 +115,10 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
             group: group.into(),
             deduplication: Some(message_id).filter(|_| topic.is_fifo()),
             variants: vec![format!("message {number}").into()],
-            destinations: destinations(broker, &audience).await,
+            destinations: destinations(broker, &subscribers).await,
             span: None,
         };
-        match broker.publish(&audience.topic, &[message]).await {
+        match broker.publish(&subscribers.topic, &[message]).await {
             Ok(published) => return published[0].position,
             Err(PublishError::Stale) => {}
             Err(PublishError::Route(RouteError::Unavailable)) if topic.is_fifo() => {}

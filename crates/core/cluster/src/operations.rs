@@ -102,7 +102,7 @@ impl Operator {
                 "{to} cannot become a leader because it is drained or being removed; run `levada cluster undrain {to}` first, or choose another node"
             ));
         }
-        let wish = SetLeader {
+        let preference = SetLeader {
             partition: partition.0,
             node: to.0,
         };
@@ -117,7 +117,7 @@ impl Operator {
         leader_transfer::hand_over(router, &route, to)
             .await
             .map_err(OperationError::Rejected)?;
-        self.change(version, change_members::Kind::SetLeader(wish))
+        self.change(version, change_members::Kind::SetLeader(preference))
             .await?;
         Ok(to)
     }

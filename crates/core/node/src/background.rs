@@ -186,7 +186,7 @@ async fn checkpoint(router: Router) {
     loop {
         for _ in 0..CHECK_INTERVAL.as_millis() / RELEASE_EVERY.as_millis() {
             tokio::time::sleep(RELEASE_EVERY).await;
-            for group in router.replicas().take_checkpoint_wishes() {
+            for group in router.replicas().take_checkpoint_requests() {
                 report(&group, group.release_log().await);
             }
         }

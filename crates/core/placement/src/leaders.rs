@@ -9,7 +9,7 @@ use levada_types::{NodeId, PartitionId};
 pub fn preferred_leader(
     members: &[NodeId],
     passive: &BTreeSet<NodeId>,
-    wish: Option<NodeId>,
+    requested_leader: Option<NodeId>,
     partition: PartitionId,
 ) -> Option<NodeId> {
     let active: Vec<NodeId> = members
@@ -17,8 +17,8 @@ pub fn preferred_leader(
         .copied()
         .filter(|node| !passive.contains(node))
         .collect();
-    if let Some(wish) = wish.filter(|node| active.contains(node)) {
-        return Some(wish);
+    if let Some(requested_leader) = requested_leader.filter(|node| active.contains(node)) {
+        return Some(requested_leader);
     }
     let index = partition.0 as usize;
     let first = *members.get(index.checked_rem(members.len())?)?;
@@ -33,11 +33,15 @@ pub fn leader_of_set(
     nodes: &[NodeId],
     first: NodeId,
     passive: &BTreeSet<NodeId>,
-    wish: Option<NodeId>,
+    requested_leader: Option<NodeId>,
     partition: PartitionId,
 ) -> Option<NodeId> {
     let is_active = |node: &NodeId| nodes.contains(node) && !passive.contains(node);
-    if let Some(chosen) = wish.filter(is_active).or(Some(first)).filter(is_active) {
+    if let Some(chosen) = requested_leader
+        .filter(is_active)
+        .or(Some(first))
+        .filter(is_active)
+    {
         return Some(chosen);
     }
     let active: Vec<NodeId> = nodes.iter().copied().filter(is_active).collect();
@@ -69,13 +73,13 @@ mod tests {
     #[test]
     fn default_leader_of_set_is_used_unless_overridden_or_ineligible() {
         let nodes = [1, 2, 3].map(NodeId);
-        let leader = |passive: &[u64], wish: Option<u64>| {
+        let leader = |passive: &[u64], requested_leader: Option<u64>| {
             let passive = passive.iter().copied().map(NodeId).collect();
             let leader = leader_of_set(
                 &nodes,
                 NodeId(2),
                 &passive,
-                wish.map(NodeId),
+                requested_leader.map(NodeId),
                 PartitionId(5),
             );
             leader.map(|node| node.0)
@@ -90,13 +94,13 @@ mod tests {
     #[test]
     fn requested_leader_is_ignored_if_drained_or_removed() {
         let members = [1, 2, 3].map(NodeId);
-        let wish = |node, passive: &[u64]| {
+        let requested_leader = |node, passive: &[u64]| {
             let passive = passive.iter().copied().map(NodeId).collect();
             preferred_leader(&members, &passive, Some(NodeId(node)), PartitionId(0))
         };
-        assert_eq!(wish(3, &[]), Some(NodeId(3)));
-        assert_eq!(wish(3, &[3]), Some(NodeId(1)));
-        assert_eq!(wish(9, &[]), Some(NodeId(1)));
+        assert_eq!(requested_leader(3, &[]), Some(NodeId(3)));
+        assert_eq!(requested_leader(3, &[3]), Some(NodeId(1)));
+        assert_eq!(requested_leader(9, &[]), Some(NodeId(1)));
         assert_eq!(
             preferred_leader(&[], &BTreeSet::new(), None, PartitionId(0)),
             None

@@ -236,9 +236,12 @@ impl Replicas {
 
     /// Returns the groups found since the last call whose old entries prevent log files from being recycled.
     /// [`Group::release_log`] frees that space. The groups may be idle, because every node start adds an entry to each.
-    pub fn take_checkpoint_wishes(&self) -> Vec<Arc<Group>> {
-        let wishes = self.log.take_purge_wishes();
-        wishes.into_iter().filter_map(|p| self.group(p)).collect()
+    pub fn take_checkpoint_requests(&self) -> Vec<Arc<Group>> {
+        let purge_requests = self.log.take_purge_requests();
+        purge_requests
+            .into_iter()
+            .filter_map(|p| self.group(p))
+            .collect()
     }
 
     /// See [`CheckpointStore::reclaim`]. Blocks the thread.

@@ -82,8 +82,8 @@ impl Router {
 
     /// The node that should lead the partition in a healthy cluster.
     pub fn preferred_leader(&self, partition: PartitionId) -> Option<NodeId> {
-        let wish = self.catalog().read(|c| c.desired_leader(partition));
-        self.leader_by(wish, partition)
+        let requested_leader = self.catalog().read(|c| c.desired_leader(partition));
+        self.leader_by(requested_leader, partition)
     }
 
     /// Like [`Self::preferred_leader`], but ignores a leader that an operator has chosen.
@@ -91,14 +91,18 @@ impl Router {
         self.leader_by(None, partition)
     }
 
-    fn leader_by(&self, wish: Option<NodeId>, partition: PartitionId) -> Option<NodeId> {
+    fn leader_by(
+        &self,
+        requested_leader: Option<NodeId>,
+        partition: PartitionId,
+    ) -> Option<NodeId> {
         if let Some(row) = self.catalog().read(|c| c.placement_of(partition).cloned()) {
             let nodes: Vec<NodeId> = row.nodes.into_iter().map(NodeId).collect();
             let first = NodeId(row.leader);
-            return leader_of_set(&nodes, first, &self.passive(), wish, partition);
+            return leader_of_set(&nodes, first, &self.passive(), requested_leader, partition);
         }
         let members: Vec<NodeId> = self.members().all().into_keys().collect();
-        preferred_leader(&members, &self.passive(), wish, partition)
+        preferred_leader(&members, &self.passive(), requested_leader, partition)
     }
 
     /// Members that should not lead any partition: those that are being drained or removed, have a skewed clock, have a

@@ -388,11 +388,11 @@ mod tests {
     #[test]
     fn removed_member_is_recorded_and_loses_its_leader_preferences() {
         let mut members = three();
-        let wish = proto::SetLeader {
+        let preference = proto::SetLeader {
             partition: 7,
             node: 2,
         };
-        change(&mut members, Step::SetLeader(wish)).unwrap();
+        change(&mut members, Step::SetLeader(preference)).unwrap();
         change(&mut members, Step::TakeOut(2)).unwrap();
         assert_eq!(
             change(&mut members, Step::TakenOut(3)),

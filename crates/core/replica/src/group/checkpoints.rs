@@ -16,7 +16,7 @@ use crate::machine::Saved;
 const SAVE_MAX: Duration = Duration::from_secs(60);
 /// openraft ignores a checkpoint trigger until it has processed the completion of the previous one, so the trigger is
 /// retried.
-const WISH_AGAIN: Duration = Duration::from_millis(50);
+const TRIGGER_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A new member replays a log of at most this size instead of receiving a snapshot.
 const LEARNER_REPLAY_BYTES_MAX: u64 = 1024 * 1024;
 
@@ -67,7 +67,7 @@ impl Group {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, why));
             }
             trigger.snapshot().await.map_err(io::Error::other)?;
-            let _in_time = timeout(WISH_AGAIN, saved.changed()).await;
+            let _in_time = timeout(TRIGGER_RETRY_INTERVAL, saved.changed()).await;
         }
         let previous = saved.borrow().previous;
         match previous {

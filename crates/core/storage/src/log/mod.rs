@@ -477,8 +477,8 @@ impl LogStore {
 
     /// Returns the partitions found since the last call whose old entries prevent log files from being recycled. A
     /// checkpoint and a purge of each would free space.
-    pub fn take_purge_wishes(&self) -> Vec<PartitionId> {
-        self.threads.take_wishes()
+    pub fn take_purge_requests(&self) -> Vec<PartitionId> {
+        self.threads.take_purge_requests()
     }
 
     /// Applies an operation to memory and puts it into the queue, both under one lock.

@@ -440,11 +440,11 @@ fn partition_that_pins_old_files_gets_a_purge_request() {
         log.work();
     };
     fill();
-    assert!(log.take_purge_wishes().contains(&P7));
+    assert!(log.take_purge_requests().contains(&P7));
     assert_eq!(first_file(), Some(1));
     log.purge_through(P7, 40);
     fill();
-    assert!(!log.take_purge_wishes().contains(&P7));
+    assert!(!log.take_purge_requests().contains(&P7));
     assert!(first_file() > Some(1));
 }
 

@@ -37,7 +37,7 @@ struct ReadRequest {
 /// Handles of the threads.
 pub(super) struct Threads {
     reads: Option<SyncSender<ReadRequest>>,
-    wishes: Arc<Mutex<BTreeSet<PartitionId>>>,
+    purge_requests: Arc<Mutex<BTreeSet<PartitionId>>>,
     /// The writer, in manual mode.
     on_call: Option<Mutex<OnCall>>,
     handles: Vec<JoinHandle<()>>,
@@ -58,10 +58,10 @@ impl Threads {
         let (purge, purge_signals) = sync_channel(1);
         // Only used with `Work::OnCall`.
         let (done, purged) = sync_channel(1);
-        let wishes = Arc::new(Mutex::new(BTreeSet::new()));
+        let purge_requests = Arc::new(Mutex::new(BTreeSet::new()));
         let mut threads = Self {
             reads: Some(reads),
-            wishes: wishes.clone(),
+            purge_requests: purge_requests.clone(),
             on_call: None,
             handles: Vec::new(),
         };
@@ -69,7 +69,7 @@ impl Threads {
         threads.spawn("log-read", move || serve_reads(&reader, &read_requests))?;
         let purger = shared.clone();
         threads.spawn("log-purge", move || {
-            serve_purges(&purger, &purge_signals, &wishes, &done)
+            serve_purges(&purger, &purge_signals, &purge_requests, &done)
         })?;
         let mut writer = Writer::default();
         match work {
@@ -139,9 +139,12 @@ impl Threads {
         result.recv().map_err(|_| gone())?
     }
 
-    pub(super) fn take_wishes(&self) -> Vec<PartitionId> {
-        let mut wishes = self.wishes.lock().unwrap_or_else(PoisonError::into_inner);
-        std::mem::take(&mut *wishes).into_iter().collect()
+    pub(super) fn take_purge_requests(&self) -> Vec<PartitionId> {
+        let mut purge_requests = self
+            .purge_requests
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        std::mem::take(&mut *purge_requests).into_iter().collect()
     }
 
     /// Waits for the threads, which end once the store is marked as closed.
@@ -237,7 +240,7 @@ fn purge(shared: &Shared) -> raft_engine::Result<Vec<u64>> {
 fn serve_purges(
     shared: &Shared,
     signals: &Receiver<()>,
-    wishes: &Mutex<BTreeSet<PartitionId>>,
+    purge_requests: &Mutex<BTreeSet<PartitionId>>,
     done: &SyncSender<()>,
 ) {
     while signals.recv().is_ok() {
@@ -247,7 +250,7 @@ fn serve_purges(
                     .into_iter()
                     .filter_map(|region| u32::try_from(region.checked_sub(1)?).ok())
                     .map(PartitionId);
-                wishes
+                purge_requests
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .extend(partitions);

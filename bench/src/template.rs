@@ -125,7 +125,7 @@ impl Template {
     }
 
     /// Overwrites field number `index`, unless the request is signed.
-    pub(crate) fn stamp(&mut self, index: usize, mut value: u64) {
+    pub(crate) fn set_field(&mut self, index: usize, mut value: u64) {
         let Some(at) = self.fields.get(index).copied() else {
             return;
         };
@@ -173,10 +173,10 @@ fn message(bytes: usize, fifo: bool) -> String {
 
 /// The number of data bytes that a record's field encodes. Decimal digits are valid base64, so the field is written and
 /// read without encoding.
-const STAMPED_BYTES: usize = FIELD_DIGITS / 4 * 3;
+const FIELD_DECODED_BYTES: usize = FIELD_DIGITS / 4 * 3;
 
 fn record(bytes: usize) -> String {
-    let filler = bytes.saturating_sub(STAMPED_BYTES);
+    let filler = bytes.saturating_sub(FIELD_DECODED_BYTES);
     // The base64 of the filler: groups of "xxx", and the remainder.
     let end = match filler % 3 {
         0 => "",
@@ -198,7 +198,7 @@ mod tests {
     fn fields_are_set_in_order() {
         let mut template = Template::send_batch("h:1", "q.fifo", 1024, true, 2);
         for (index, value) in [1, 2, 3, 4, 5, u64::MAX].into_iter().enumerate() {
-            template.stamp(index, value);
+            template.set_field(index, value);
         }
         let text = String::from_utf8(template.bytes().to_vec()).unwrap();
         let (_, body) = text.split_once("\r\n\r\n").unwrap();
@@ -227,7 +227,7 @@ mod tests {
         for bytes in 1_022..1_025 {
             let mut template = Template::put_batch("h:1", "s", bytes, 2);
             for (index, value) in [7, 8, 9, u64::MAX].into_iter().enumerate() {
-                template.stamp(index, value);
+                template.set_field(index, value);
             }
             let text = String::from_utf8(template.bytes().to_vec()).unwrap();
             let (_, body) = text.split_once("\r\n\r\n").unwrap();

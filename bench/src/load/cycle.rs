@@ -77,7 +77,7 @@ impl<'a> Cycle<'a> {
 
     /// Runs one cycle. A cycle that starts before `from` is not counted.
     async fn step(&mut self, connection: &mut Connection, from: Instant) -> Result<(), CallError> {
-        send::stamp(&mut self.send, self.plan);
+        send::fill_fields(&mut self.send, self.plan);
         let started = Instant::now();
         connection.call(self.send.bytes()).await?;
         let sent = Instant::now();

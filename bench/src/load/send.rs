@@ -97,7 +97,7 @@ impl<'a> Sender<'a> {
         if let Some(other) = &mut self.other {
             std::mem::swap(&mut self.template, other);
         }
-        stamp(&mut self.template, plan);
+        fill_fields(&mut self.template, plan);
         let started = Instant::now();
         let Some(response) = self.line.call(self.template.bytes(), recorder).await else {
             return true;
@@ -136,36 +136,41 @@ pub(crate) fn template(plan: &Plan, endpoint: &str) -> Template {
 
 /// Fills in the fields of every message: the timestamp, and for FIFO queues the next group and a new deduplication ID.
 /// Records get a unique partition key, so that shards are loaded evenly.
-pub(crate) fn stamp(template: &mut Template, plan: &Plan) {
+pub(crate) fn fill_fields(template: &mut Template, plan: &Plan) {
     let now_ns = now_ns();
     for message in 0..plan.batch {
         if plan.api == Api::Kinesis {
-            template.stamp(message * 2, now_ns);
-            template.stamp(message * 2 + 1, unique());
+            template.set_field(message * 2, now_ns);
+            template.set_field(message * 2 + 1, unique());
         } else if plan.groups.is_some() {
             let id = unique();
-            stamp_fifo(template, plan, message, [now_ns, id, id]);
+            fill_fifo_fields(template, plan, message, [now_ns, id, id]);
         } else {
-            template.stamp(message, now_ns);
+            template.set_field(message, now_ns);
         }
     }
 }
 
 /// Fills in the same message for several endpoints, so that each request is a retry of the others.
-pub(crate) fn stamp_alike(templates: &mut [Template], plan: &Plan, group: u64) {
+pub(crate) fn fill_identical(templates: &mut [Template], plan: &Plan, group: u64) {
     let (now_ns, id) = (now_ns(), unique());
     for template in templates {
         if plan.groups.is_some() {
-            stamp_fifo(template, plan, 0, [now_ns, group, id]);
+            fill_fifo_fields(template, plan, 0, [now_ns, group, id]);
         } else {
-            template.stamp(0, now_ns);
+            template.set_field(0, now_ns);
         }
     }
 }
 
 /// The three fields of a FIFO message: time, group, deduplication id.
-fn stamp_fifo(template: &mut Template, plan: &Plan, message: usize, [now_ns, group, id]: [u64; 3]) {
-    template.stamp(message * 3, now_ns);
-    template.stamp(message * 3 + 1, group % plan.groups.unwrap_or(1));
-    template.stamp(message * 3 + 2, id);
+fn fill_fifo_fields(
+    template: &mut Template,
+    plan: &Plan,
+    message: usize,
+    [now_ns, group, id]: [u64; 3],
+) {
+    template.set_field(message * 3, now_ns);
+    template.set_field(message * 3 + 1, group % plan.groups.unwrap_or(1));
+    template.set_field(message * 3 + 2, id);
 }

@@ -92,7 +92,7 @@ async fn sender(
         let Ok(permits) = window.acquire_many(receipts).await else {
             return;
         };
-        send::stamp(&mut template, plan);
+        send::fill_fields(&mut template, plan);
         if line.call(template.bytes(), recorder).await.is_some() {
             permits.forget();
         }

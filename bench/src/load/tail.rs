@@ -47,7 +47,7 @@ pub(super) fn writers(plan: &Plan, recorder: &Arc<Recorder>, every: Duration) ->
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while recorder.take(plan.batch) {
                 ticks.tick().await;
-                send::stamp(&mut template, &plan);
+                send::fill_fields(&mut template, &plan);
                 line.call(template.bytes(), &recorder).await;
             }
         });

@@ -144,7 +144,7 @@ async fn client(plan: &Plan, index: usize, watch: &Watch) {
         // Filled in once per message, so that a retry has the same deduplication ID. The queue URL names the node, so
         // there is one request for each.
         let mut requests = templates.clone();
-        send::stamp_alike(&mut requests, plan, index as u64);
+        send::fill_identical(&mut requests, plan, index as u64);
         let mut attempts = 0;
         while !watch.stop.load(Ordering::Relaxed) {
             let call = attempt(

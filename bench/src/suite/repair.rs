@@ -99,7 +99,7 @@ async fn send_until(plan: Plan, stop: Arc<AtomicBool>) -> Result<Vec<Duration>, 
     let mut request = send::template(&plan, &plan.endpoints[0]);
     let mut latencies = Vec::new();
     while !stop.load(Ordering::Relaxed) {
-        send::stamp(&mut request, &plan);
+        send::fill_fields(&mut request, &plan);
         let started = Instant::now();
         connection.call(request.bytes()).await?;
         latencies.push(started.elapsed());

@@ -63,7 +63,7 @@ pub mod entry {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Command {
     #[prost(uint64, tag = "1")]
-    pub at: u64,
+    pub timestamp: u64,
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub proposals: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }

@@ -248,9 +248,12 @@ mod tests {
     }
 
     #[track_caller]
-    fn assert_stamps(clock: &ClusterClock, expected_ms: u64) {
-        let stamp = clock.verified().unwrap().as_millis();
-        assert!(stamp.abs_diff(expected_ms) <= 2, "{stamp} != {expected_ms}");
+    fn assert_time(clock: &ClusterClock, expected_ms: u64) {
+        let timestamp = clock.verified().unwrap().as_millis();
+        assert!(
+            timestamp.abs_diff(expected_ms) <= 2,
+            "{timestamp} != {expected_ms}"
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -263,7 +266,7 @@ mod tests {
             assert_eq!(clock.verified(), None);
             assert_eq!(clock.now(), Some(Timestamp::from_millis(TRUE)));
             clock.adjust(3, &[sample(TRUE)]);
-            assert_stamps(&clock, TRUE);
+            assert_time(&clock, TRUE);
             assert!(clock.is_skewed());
             wall.store(TRUE, Relaxed);
             clock.adjust(3, &[sample(TRUE)]);
@@ -277,7 +280,7 @@ mod tests {
         clock.adjust(5, &[sample(TRUE); 2]);
         for wrong in [0, TRUE + WEEK, u64::MAX] {
             clock.adjust(5, &[sample(wrong); 2]);
-            assert_stamps(&clock, TRUE);
+            assert_time(&clock, TRUE);
         }
     }
 
@@ -286,7 +289,7 @@ mod tests {
         let (clock, _) = clock(TRUE, 3);
         for time in [TRUE, TRUE + WEEK, TRUE - WEEK] {
             clock.adjust(3, &[sample(time); 2]);
-            assert_stamps(&clock, time);
+            assert_time(&clock, time);
         }
     }
 
@@ -300,7 +303,7 @@ mod tests {
             ..sample(TRUE)
         };
         clock.adjust(3, &[running]);
-        assert_stamps(&clock, TRUE);
+        assert_time(&clock, TRUE);
     }
 
     #[tokio::test(start_paused = true)]
@@ -312,7 +315,7 @@ mod tests {
         wall.store(TRUE + 5_000, Relaxed);
         slow.received = Instant::now();
         clock.adjust(3, &[slow; 2]);
-        assert_stamps(&clock, TRUE + 5_000);
+        assert_time(&clock, TRUE + 5_000);
     }
 
     #[tokio::test(start_paused = true)]
@@ -324,7 +327,7 @@ mod tests {
             tokio::time::advance(Duration::from_micros(1_500)).await;
             clock.adjust(3, &[sample(0)]);
         }
-        assert_stamps(&clock, TRUE + 1_500);
+        assert_time(&clock, TRUE + 1_500);
     }
 
     #[tokio::test(start_paused = true)]
@@ -332,6 +335,6 @@ mod tests {
         let (clock, wall) = clock(TRUE, 1);
         clock.adjust(1, &[]);
         wall.store(TRUE + WEEK, Relaxed);
-        assert_stamps(&clock, TRUE + WEEK);
+        assert_time(&clock, TRUE + WEEK);
     }
 }

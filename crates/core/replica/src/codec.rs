@@ -140,7 +140,7 @@ pub(crate) fn entry_to(entry: &Entry) -> proto::Entry {
     let payload = match &entry.payload {
         EntryPayload::Blank => None,
         EntryPayload::Normal(c) => Some(Payload::Command(proto::Command {
-            at: c.at.as_millis(),
+            timestamp: c.timestamp.as_millis(),
             proposals: c.proposals.clone(),
         })),
         EntryPayload::Membership(m) => Some(Payload::Membership(membership_to(m))),
@@ -161,7 +161,7 @@ pub(crate) fn entry_from(entry: proto::Entry) -> io::Result<Entry> {
     let payload = match entry.payload {
         None => EntryPayload::Blank,
         Some(Payload::Command(c)) => EntryPayload::Normal(Command {
-            at: Timestamp::from_millis(c.at),
+            timestamp: Timestamp::from_millis(c.timestamp),
             proposals: c.proposals,
         }),
         Some(Payload::Membership(m)) => EntryPayload::Membership(membership_from(m)?),

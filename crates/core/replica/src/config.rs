@@ -23,7 +23,7 @@ openraft::declare_raft_types!(
 #[derive(Clone, PartialEq, Eq)]
 pub struct Command {
     /// The leader's time when it proposed the entry.
-    pub at: Timestamp,
+    pub timestamp: Timestamp,
     /// Encoded `levada_engine::proto::Proposal` messages, applied in this order.
     pub proposals: Vec<Bytes>,
 }
@@ -37,7 +37,7 @@ impl Command {
 
 impl fmt::Debug for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Command({}, {} bytes)", self.at, self.len())
+        write!(f, "Command({}, {} bytes)", self.timestamp, self.len())
     }
 }
 

@@ -367,7 +367,7 @@ impl Group {
         self.release_settled();
         let cluster_time = self.clock.verified().ok_or(ProposeError::ClockUnverified)?;
         let command = Command {
-            at: self.applied.now(cluster_time),
+            timestamp: self.applied.now(cluster_time),
             proposals,
         };
         match self.raft.client_write(command).await {

@@ -179,7 +179,11 @@ impl Applied {
         let mut outcomes = Vec::with_capacity(command.proposals.len());
         for proposal in command.proposals {
             let proposal = read_proposal(proposal).map_err(io::Error::other)?;
-            outcomes.push(state.partition.apply(command.at, proposal, &mut effects));
+            outcomes.push(
+                state
+                    .partition
+                    .apply(command.timestamp, proposal, &mut effects),
+            );
         }
         state.clock.observe(state.partition.last_applied_at());
         // Log store indexes start at 1, Raft indexes at 0.

@@ -83,7 +83,7 @@ impl<'a> Replay<'a> {
             };
             for proposal in command.proposals {
                 let proposal = read_proposal(proposal).map_err(io::Error::other)?;
-                self.state.apply(command.at, proposal, &mut effects);
+                self.state.apply(command.timestamp, proposal, &mut effects);
             }
         }
         Ok(Some(effects))

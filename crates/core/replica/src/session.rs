@@ -252,7 +252,7 @@ mod tests {
         let entry = |index| Entry {
             log_id: id(index),
             payload: EntryPayload::Normal(Command {
-                at: Timestamp::from_millis(0),
+                timestamp: Timestamp::from_millis(0),
                 proposals: vec![vec![0; bytes].into()],
             }),
         };

@@ -22,8 +22,8 @@ impl PartitionClock {
     }
 
     /// Records the timestamp of an applied entry.
-    pub(crate) fn observe(&mut self, at: Timestamp) {
-        self.observe_at(at, Instant::now());
+    pub(crate) fn observe(&mut self, timestamp: Timestamp) {
+        self.observe_at(timestamp, Instant::now());
     }
 
     /// The partition's current time.
@@ -31,11 +31,11 @@ impl PartitionClock {
         self.now_at(cluster_time, Instant::now())
     }
 
-    fn observe_at(&mut self, at: Timestamp, monotonic: Instant) {
+    fn observe_at(&mut self, timestamp: Timestamp, monotonic: Instant) {
         // Only a timestamp ahead of the running time moves the base. An older one, such as that of a replayed entry,
         // must not set the time back.
-        if at >= self.running(monotonic) {
-            self.last = at;
+        if timestamp >= self.running(monotonic) {
+            self.last = timestamp;
             self.seen = monotonic;
         }
     }

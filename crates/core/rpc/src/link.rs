@@ -259,11 +259,13 @@ impl futures::Stream for Outgoing {
     type Item = Frames;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
-        let stamp = |frames| Frames {
+        let add_write_count = |frames| Frames {
             writes: self.roster.as_ref().map_or(0, |roster| roster.writes()),
             ..frames
         };
-        self.source.poll_frames(cx).map(|frames| frames.map(stamp))
+        self.source
+            .poll_frames(cx)
+            .map(|frames| frames.map(add_write_count))
     }
 }
 

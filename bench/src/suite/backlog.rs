@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, create};
 use crate::http::{self, Api};
 use crate::load::cycle::{self, CycleReport};
@@ -63,7 +63,7 @@ pub(super) async fn standard(bench: &mut Bench) -> Result<(), String> {
         bench.slower(name(what), full_us, ("empty", empty_us), STANDARD_SLOWER);
     }
     let memory_mib = usage::resident_max_mib(node[0].pid());
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: name("peak memory"),
         measured: format!("{memory_mib:.0} MiB"),
         target: format!("< {MEMORY_MIB} MiB"),
@@ -75,7 +75,7 @@ pub(super) async fn standard(bench: &mut Bench) -> Result<(), String> {
     let restart = node[0].ready().await?;
     let still = waiting(&node[0], "full").await?;
     let memory_mib = usage::resident_mib(node[0].pid());
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: name("kill -9, restart to ready"),
         measured: format!(
             "{:.1} s, {still} waiting, {memory_mib:.0} MiB",

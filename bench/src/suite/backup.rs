@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::backlog::fill;
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, create};
 
 /// Messages in each queue.
@@ -48,7 +48,7 @@ pub(super) async fn backup(bench: &mut Bench) -> Result<(), String> {
     }
     let second = run(bench, &node[0], &base_dir.join("set"), &["--incremental"])?;
     let percent = 100.0 * second.uploaded_bytes as f64 / full.bytes as f64;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "encrypted incremental backup after 1 % new messages".to_owned(),
         measured: format!(
             "{percent:.2} % of a full backup of {} MiB, in {} ms (first backup: {} ms)",

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::ratio::Ratio;
-use super::table::Figure;
+use super::table::Measurement;
 use super::throughput::median;
 use super::{Bench, CONNECTIONS, create};
 use crate::load::{Plan, Report, send, steady};
@@ -75,7 +75,7 @@ async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report
 
 fn report(bench: &mut Bench, name: &str, [old, new]: [Vec<Report>; 2]) {
     let (rate, cpu) = (Ratio::of_rates(&new, &old), Ratio::of_cpu(&new, &old));
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("{name}, against the old build"),
         measured: format!("{rate} of its messages/s, {cpu} of its CPU per message"),
         target: "no slower, within two standard errors".to_owned(),

@@ -16,7 +16,7 @@ use super::idle::sample;
 use super::outage::Objects;
 use super::server::Server;
 use super::streams::create;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, MESSAGE_BYTES};
 use crate::http::Connection;
 use crate::reference::STREAM_SHARDS;
@@ -223,7 +223,7 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
     arrive(&store, bytes).await?;
     let arrived_mb_s = mb(bytes) / started.elapsed().as_secs_f64();
     let more_mib = usage::resident_max_mib(node.pid()) - before_mib;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("one node, PutRecordBatch of {BATCH}, delivered to the object store"),
         measured: format!(
             "{arrived_mb_s:.0} MB/s (accepted at {put_mb_s:.0} MB/s; {more_mib:.0} MiB more memory)"
@@ -233,7 +233,7 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
         ratio: None,
     });
     let ratio = arrived_mb_s / taken_mb_s;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("delivery rate relative to PutRecords of {BATCH}"),
         measured: format!("{:.0} % of {taken_mb_s:.0} MB/s", ratio * 100.0),
         target: format!("≥ {:.0} %", RATIO_MIN * 100.0),
@@ -273,7 +273,7 @@ async fn away(
     flushed.map_err(|error| format!("flush: {error}"))?;
     arrive(store, there + bytes).await?;
     let caught_up_mb_s = mb(bytes) / started.elapsed().as_secs_f64();
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("recovery from an object store outage of {} s", time.as_secs()),
         measured: format!(
             "{:.0} MB backlog, {more_mib:.0} MiB more memory; delivered at {caught_up_mb_s:.0} MB/s",
@@ -296,7 +296,7 @@ async fn idle(bench: &mut Bench, settings: &[(&str, &str)]) -> Result<(), String
     make_streams(&node, (0..count).map(|number| format!("idle-{number}"))).await?;
     tokio::time::sleep(Duration::from_secs(3)).await;
     let percent = sample(&[node], bench.seconds(20, 5)).await;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("one node, {count} idle delivery streams"),
         measured: format!("{percent:.1} % of a core"),
         target: format!("< {IDLE_PERCENT_MAX} %"),

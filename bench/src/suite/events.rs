@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::ratio::Ratio;
-use super::table::Figure;
+use super::table::Measurement;
 use super::throughput::median;
 use super::{Bench, create as create_queue, delete, topics};
 use crate::http::{self, Api, Connection};
@@ -44,7 +44,7 @@ pub(super) async fn events(bench: &mut Bench) -> Result<(), String> {
         }
         let ratio = Ratio::of_rates(&puts, &publishes);
         let (puts, publishes) = (median(puts), median(publishes));
-        bench.table.figure(Figure {
+        bench.table.measurement(Measurement {
             name: format!("one node, PutEvents + receive + delete, rules: {rules}"),
             measured: format!(
                 "{:.0} events/s ({ratio} of raw Publish's {:.0})",

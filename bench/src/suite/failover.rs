@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, create};
 use crate::http::Connection;
 use crate::load::{Plan, send};
@@ -76,20 +76,20 @@ pub(super) async fn failover(bench: &mut Bench) -> Result<(), String> {
         .iter()
         .for_each(|watch| watch.stop.store(true, Ordering::Relaxed));
     while clients.join_next().await.is_some() {}
-    figure(
+    measurement(
         bench,
         "kill -9 of any node, standard queue",
         killed[0],
         KILLED_STANDARD,
     );
-    figure(
+    measurement(
         bench,
         "kill -9 of any node, FIFO queue",
         killed[1],
         KILLED_FIFO,
     );
-    figure(bench, "any node paused, standard queue", paused[0], PAUSED);
-    figure(bench, "any node paused, FIFO queue", paused[1], PAUSED);
+    measurement(bench, "any node paused, standard queue", paused[0], PAUSED);
+    measurement(bench, "any node paused, FIFO queue", paused[1], PAUSED);
     Ok(())
 }
 
@@ -121,8 +121,8 @@ async fn each_node(
     Ok(longest)
 }
 
-fn figure(bench: &mut Bench, name: &str, measured: Duration, target: Duration) {
-    bench.table.figure(Figure {
+fn measurement(bench: &mut Bench, name: &str, measured: Duration, target: Duration) {
+    bench.table.measurement(Measurement {
         name: format!("three nodes, {name}: longest pause of sends"),
         measured: format!("{:.2} s", measured.as_secs_f64()),
         target: format!("< {} s", target.as_secs_f64()),

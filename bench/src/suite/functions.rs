@@ -13,7 +13,7 @@ use tokio::net::UdpSocket;
 use super::backlog::fill;
 use super::idle::sample;
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, create};
 use crate::function::{SENT_AT, now_us};
 use crate::http::{self, Api, Connection};
@@ -158,7 +158,7 @@ async fn latency(
         tokio::time::sleep(PAUSE).await;
     }
     let (p50, p99) = (took.value_at_quantile(0.5), took.value_at_quantile(0.99));
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("{where_}: from a send to the function's start, p50"),
         measured: format!("{} ms (p99 {} ms)", super::ms(p50), super::ms(p99)),
         target: format!("< {} ms", super::ms(limit)),
@@ -198,7 +198,7 @@ async fn throughput(
         .collect();
     let per_s = (done - first) as f64 / secs;
     let us = |cpu_s: f64| cpu_s * 1e6 / f64::from(invocations);
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("one node: messages processed by a function per second, batches of {batch}"),
         measured: format!(
             "{per_s:.0}/s (CPU per invocation: node {:.0} \u{b5}s, supervisor {:.0} \u{b5}s)",
@@ -223,7 +223,7 @@ async fn mappings_at_rest(bench: &mut Bench, node: &[Server]) -> Result<(), Stri
     }
     let percent = sample(node, bench.seconds(20, 5)).await;
     let memory = usage::resident_mib(node[0].pid()) - before;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("one node: CPU of {MAPPINGS} idle event source mappings"),
         measured: format!(
             "{percent:.1} % of a core, {memory:.0} MiB (without them {without:.1} %)"

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, create};
 use crate::load::{Plan, parked};
 use crate::usage;
@@ -43,14 +43,14 @@ pub(super) async fn idle(bench: &mut Bench) -> Result<(), String> {
             polls.len()
         ));
     }
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "three idle nodes, CPU of the busiest node".to_owned(),
         measured: format!("{resting:.1} % of a core"),
         target: format!("< {IDLE_PERCENT} %"),
         met: Some(resting < IDLE_PERCENT),
         ratio: None,
     });
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("three idle nodes, CPU with {PARKED} waiting long polls"),
         measured: format!("{waiting:.1} % of a core"),
         target: "no measurable difference".to_owned(),
@@ -96,7 +96,7 @@ pub(super) async fn start(bench: &mut Bench) -> Result<(), String> {
         ("one node", one, READY_ONE),
         ("three nodes", three, READY_THREE),
     ] {
-        bench.table.figure(Figure {
+        bench.table.measurement(Measurement {
             name: format!("{who}, from start to ready, slowest of {tries}"),
             measured: format!("{:.2} s", measured.as_secs_f64()),
             target: format!("< {} s", target.as_secs()),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Bench;
 use super::server::Server;
-use super::table::{Figure, ms};
+use super::table::{Measurement, ms};
 use crate::http::Connection;
 use crate::load::histogram;
 use crate::usage;
@@ -47,7 +47,7 @@ pub(super) async fn metrics(bench: &mut Bench) -> Result<(), String> {
     let values = queues * HOUR * NAMES.len() as u64;
     let per_s = values as f64 / started.elapsed().as_secs_f64();
     let more = usage::resident_mib(node.pid()) - before;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!(
             "one node, an hour of {queues} queues with {} metrics each: memory",
             NAMES.len()
@@ -60,7 +60,7 @@ pub(super) async fn metrics(bench: &mut Bench) -> Result<(), String> {
     let into_the_next = Duration::from_secs(HOUR + 5);
     tokio::time::sleep(into_the_next.saturating_sub(started.elapsed())).await;
     let (p50_us, p99_us) = read_a_day(&node, now - now % HOUR).await?;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "GetMetricData for one day at one-minute resolution, from disk, p50".to_owned(),
         measured: format!("{} ms, p99 {} ms", ms(p50_us), ms(p99_us)),
         target: format!("< {} ms", ms(DAY_US_MAX)),

@@ -41,7 +41,7 @@ use crate::http::{self, Api};
 use crate::load::{Plan, Report};
 use crate::usage;
 use server::Server;
-use table::{Figure, Table, ms};
+use table::{Measurement, Table, ms};
 
 /// The number of sending connections in throughput measurements.
 const CONNECTIONS: usize = 64;
@@ -295,7 +295,7 @@ impl Bench {
     fn rate_ratio(&mut self, load: &Report, (base, base_per_s): (&str, f64), minimum: f64) {
         let per_s = load.messages_per_s;
         let times = per_s / base_per_s;
-        self.table.figure(Figure {
+        self.table.measurement(Measurement {
             name: format!("{}, against {base}", load.name),
             measured: format!("{per_s:.0} and {base_per_s:.0} messages/s ({times:.2} times)"),
             target: format!("at least {minimum:.2} times"),
@@ -307,7 +307,7 @@ impl Bench {
     /// Reports a latency that may be at most `limit` times a named baseline.
     fn slower(&mut self, name: String, us: u64, (what, before_us): (&str, u64), limit: f64) {
         let times = us as f64 / before_us.max(1) as f64;
-        self.table.figure(Figure {
+        self.table.measurement(Measurement {
             name,
             measured: format!(
                 "{} ms, {what} {} ms ({times:.2} times)",

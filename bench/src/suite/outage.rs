@@ -17,7 +17,7 @@ use super::delivery::{
     BATCH, FIREHOSE, RATE_MIN_MB, Store, make_streams, mb, request, settings_of,
 };
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, MESSAGE_BYTES};
 use crate::http::Connection;
 use crate::usage;
@@ -195,7 +195,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
     let (lost, doubled) = objects.judge(count);
     let first_mib = samples.mib.first().copied().unwrap_or(f64::NAN);
     let most_mib = samples.mib.iter().copied().fold(f64::NAN, f64::max);
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!(
             "object store outage of {minutes} min, {:.1} MB/s put",
             mb((waited * MESSAGE_BYTES) as u64) / time.as_secs_f64()
@@ -208,7 +208,7 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         met: Some(most_mib - first_mib <= MORE_MIB_MAX),
         ratio: None,
     });
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "recovery after the object store outage".to_owned(),
         measured: format!(
             "retried after {:.0} s, then delivered at {rate_mb_s:.0} MB/s; of {count} records {lost} lost, {doubled} duplicated; {:.0} MiB at most",

@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::{Bench, MESSAGE_BYTES, create};
 use crate::http::{self, Api, CallError, Connection};
 use crate::load::{Plan, Report, send};
@@ -73,7 +73,7 @@ async fn isolation(bench: &mut Bench, nodes: &[Server]) -> Result<(), String> {
     let budget = f64::from(QUOTA_PER_S) * (flood_secs + ROUNDS as f64);
     let accepted = 100.0 * f64::from(counts.accepted.get()) / budget;
     let overload = f64::from(counts.sent.get()) / flood_secs / f64::from(QUOTA_PER_S);
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!(
             "accepted requests of that account, with a quota of {QUOTA_PER_S} per second"
         ),
@@ -95,7 +95,7 @@ async fn overhead(bench: &mut Bench, nodes: &[Server]) -> Result<(), String> {
             messages.push(measure(&plan).await?.messages);
         }
     }
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "three nodes: SendMessage at 64 connections within all four quotas".to_owned(),
         measured: format!(
             "{} % of the rate without quotas",

@@ -7,7 +7,7 @@ use levada_client::sign::Credentials;
 use serde_json::{Value, json};
 
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::throughput::median;
 use super::{Bench, create};
 use crate::http::{self, Api, Connection};
@@ -66,7 +66,7 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
             more_us.push(one_way.midpoint(other));
         }
         let [low, middle, high] = quartiles(more_us);
-        bench.table.figure(Figure {
+        bench.table.measurement(Measurement {
             name: format!("additional CPU per request, signed like {client}"),
             measured: format!("{middle:.1} µs (interquartile range: {low:.1} to {high:.1})"),
             target: String::new(),
@@ -227,7 +227,7 @@ async fn compare_interleaved(bench: &mut Bench, plain: &str, [without, with]: [P
     let [low, ratio, high] = quartiles(pairs.iter().map(ratio).collect());
     let [without, with] =
         [0, 1].map(|side| median(pairs.iter().map(|pair| pair[side].clone()).collect()));
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("{}, 64 connections", with.name),
         measured: format!(
             "{:.0} % of the {:.0} messages/s of {plain} (interquartile range: {:.0} to {:.0} %)",

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::load::Report;
 
 /// A measured value and its target.
-pub(crate) struct Figure {
+pub(crate) struct Measurement {
     /// What was measured.
     pub(crate) name: String,
     /// The value, with its unit.
@@ -21,21 +21,21 @@ pub(crate) struct Figure {
 /// All results so far.
 #[derive(Default)]
 pub(crate) struct Table {
-    figures: Vec<Figure>,
+    measurements: Vec<Measurement>,
     loads: Vec<Report>,
     failures: Vec<String>,
 }
 
 impl Table {
     /// Adds a measurement, and prints it as progress.
-    pub(crate) fn figure(&mut self, figure: Figure) {
-        let verdict = match figure.met {
-            Some(true) => format!(" (target {}): met", figure.target),
-            Some(false) => format!(" (target {}): NOT MET", figure.target),
+    pub(crate) fn measurement(&mut self, measurement: Measurement) {
+        let verdict = match measurement.met {
+            Some(true) => format!(" (target {}): met", measurement.target),
+            Some(false) => format!(" (target {}): NOT MET", measurement.target),
             None => String::new(),
         };
-        eprintln!("   {}: {}{verdict}", figure.name, figure.measured);
-        self.figures.push(figure);
+        eprintln!("   {}: {}{verdict}", measurement.name, measurement.measured);
+        self.measurements.push(measurement);
     }
 
     /// Adds a load, and prints it as progress.
@@ -60,14 +60,14 @@ impl Table {
         // Writing to a string does not fail.
         let mut text = String::from("| metric | measured | target | met | of the reference |\n");
         text.push_str("|---|---|---|---|---|\n");
-        for figure in &self.figures {
-            let Figure {
+        for measurement in &self.measurements {
+            let Measurement {
                 name,
                 measured,
                 target,
                 met,
                 ratio,
-            } = figure;
+            } = measurement;
             let met = match met {
                 Some(true) => "yes",
                 Some(false) => "no",
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn table_has_one_row_per_measurement() {
         let mut table = Table::default();
-        table.figure(Figure {
+        table.measurement(Measurement {
             name: "send".to_owned(),
             measured: "10/s".to_owned(),
             target: "50 %".to_owned(),

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::server::Server;
-use super::table::{Figure, ms};
+use super::table::{Measurement, ms};
 use super::{Bench, CONNECTIONS, create, delete};
 use crate::load::{Latency, Plan, Report, histogram, send, steady};
 
@@ -80,7 +80,7 @@ async fn compare(
     }
     let (theirs, ours) = (median(theirs), median(ours));
     let ratio = ours.messages_per_s / theirs.messages_per_s;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("{who}, {what}, 64 connections"),
         measured: format!("{:.0} messages/s", ours.messages_per_s),
         target: target.map_or_else(String::new, |target| {
@@ -121,7 +121,7 @@ pub(super) async fn latency(bench: &mut Bench) -> Result<(), String> {
     )))
     .await;
     let p50_us = ours.latency.p50_us;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "one node, one client, SendMessage p50".to_owned(),
         measured: format!(
             "{} ms (a bare 4 KiB fdatasync: {} ms)",
@@ -163,7 +163,7 @@ pub(super) async fn steady(bench: &mut Bench) -> Result<(), String> {
     };
     let report = steady::run(&plan).await;
     let p50_us = report.latency.p50_us;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "three nodes, send + receive + delete".to_owned(),
         measured: format!(
             "{:.0} messages/s, p50 send to receipt {} ms",
@@ -205,7 +205,7 @@ pub(super) async fn consume(bench: &mut Bench) -> Result<(), String> {
     }
     let (sent, received) = (median(sends), median(receives));
     let ratio = received.messages_per_s / sent.messages_per_s;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "three nodes, receive + delete in batches of 10, 64 connections".to_owned(),
         measured: format!(
             "{:.0} messages/s ({:.0} % of sends in batches of 10)",

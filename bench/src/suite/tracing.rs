@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::ratio::Ratio;
 use super::server::Server;
-use super::table::Figure;
+use super::table::Measurement;
 use super::throughput::{STEADY_RECEIVERS, STEADY_WINDOW};
 use super::{Bench, create};
 use crate::http::{self, Api};
@@ -82,7 +82,7 @@ pub(super) async fn tracing(bench: &mut Bench) -> Result<(), String> {
 }
 
 fn report(bench: &mut Bench, name: &str, measured: String, target: String, is_met: bool) {
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("three nodes: {name}"),
         measured,
         target,

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::Bench;
 use super::functions::call;
 use super::server::Server;
-use super::table::{Figure, ms};
+use super::table::{Measurement, ms};
 use crate::usage;
 
 const CAMERAS: usize = 50;
@@ -244,7 +244,7 @@ async fn cameras(bench: &mut Bench, node: &Server) -> Result<(), String> {
     }
     let cpu = (usage::cpu_s(&[node.pid()]) - cpu_s) / lasts.as_secs_f64() * 100.0;
     let memory = usage::resident_max_mib(node.pid());
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("one node: memory of {CAMERAS} cameras of 4 Mbit/s"),
         measured: format!("{memory:.0} MiB at most ({cpu:.0} % of a core)"),
         target: format!("< {MEMORY_MIB_MAX} MiB"),
@@ -257,7 +257,7 @@ async fn cameras(bench: &mut Bench, node: &Server) -> Result<(), String> {
         ("until a reader receives it", &seen),
     ] {
         let (p50, p99) = (of.value_at_quantile(0.5), of.value_at_quantile(0.99));
-        bench.table.figure(Figure {
+        bench.table.measurement(Measurement {
             name: format!("one node: from a fragment's last byte {name}, p50"),
             measured: format!("{} ms (p99 {} ms)", ms(p50), ms(p99)),
             target: format!("< {} ms", ms(WATCHED_US_MAX)),
@@ -306,7 +306,7 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
         took.record(us).map_err(said)?;
     }
     let (p50, p99) = (took.value_at_quantile(0.5), took.value_at_quantile(0.99));
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!(
             "one node: seeking in {} GB of video, p99",
             bytes / 1_000_000_000

@@ -54,7 +54,7 @@ pub(crate) struct Options {
 
 /// Latencies of one step, by one connection or all.
 #[derive(Debug, Default)]
-struct Figures {
+struct Measurements {
     messages: u64,
     latencies: Vec<Duration>,
 }
@@ -98,19 +98,19 @@ async fn call(client: &Client, action: &str, body: &str) -> Result<Value, Error>
 }
 
 /// Runs `step` on all connections concurrently.
-async fn all<F>(options: &Options, step: impl Fn() -> F) -> Result<Figures, Error>
+async fn all<F>(options: &Options, step: impl Fn() -> F) -> Result<Measurements, Error>
 where
-    F: Future<Output = Result<Figures, Error>> + Send + 'static,
+    F: Future<Output = Result<Measurements, Error>> + Send + 'static,
 {
     let mut tasks = JoinSet::new();
     for _ in 0..options.connections {
         tasks.spawn(step());
     }
-    let mut sum = Figures::default();
+    let mut sum = Measurements::default();
     while let Some(done) = tasks.join_next().await {
-        let figures = done.map_err(|e| Error::Message(e.to_string()))??;
-        sum.messages += figures.messages;
-        sum.latencies.extend(figures.latencies);
+        let measurements = done.map_err(|e| Error::Message(e.to_string()))??;
+        sum.messages += measurements.messages;
+        sum.latencies.extend(measurements.latencies);
     }
     Ok(sum)
 }
@@ -120,7 +120,7 @@ async fn send(
     url: String,
     options: Arc<Options>,
     left: Arc<AtomicU64>,
-) -> Result<Figures, Error> {
+) -> Result<Measurements, Error> {
     let body = "x".repeat(usize::try_from(options.size).unwrap_or(usize::MAX));
     let step = if options.batch { BATCH_MAX } else { 1 };
     let (action, request) = if options.batch {
@@ -137,7 +137,7 @@ async fn send(
             json!({ "QueueUrl": url, "MessageBody": body }).to_string(),
         )
     };
-    let mut figures = Figures::default();
+    let mut measurements = Measurements::default();
     let take = |left: u64| {
         left.checked_sub(step)
             .or(if left > 0 { Some(0) } else { None })
@@ -148,15 +148,15 @@ async fn send(
     {
         let started = Instant::now();
         call(&client, action, &request).await?;
-        figures.latencies.push(started.elapsed());
-        figures.messages += step;
+        measurements.latencies.push(started.elapsed());
+        measurements.messages += step;
     }
-    Ok(figures)
+    Ok(measurements)
 }
 
-async fn receive(client: Client, url: String) -> Result<Figures, Error> {
+async fn receive(client: Client, url: String) -> Result<Measurements, Error> {
     let request = json!({ "QueueUrl": url, "MaxNumberOfMessages": BATCH_MAX }).to_string();
-    let mut figures = Figures::default();
+    let mut measurements = Measurements::default();
     let mut empty = 0;
     while empty < EMPTY_RECEIVES_MAX {
         let started = Instant::now();
@@ -173,27 +173,29 @@ async fn receive(client: Client, url: String) -> Result<Figures, Error> {
         let entries: Vec<Value> = messages.iter().enumerate().map(entry).collect();
         let request = json!({ "QueueUrl": url, "Entries": entries }).to_string();
         call(&client, "DeleteMessageBatch", &request).await?;
-        figures.latencies.push(started.elapsed());
-        figures.messages += messages.len() as u64;
+        measurements.latencies.push(started.elapsed());
+        measurements.messages += messages.len() as u64;
     }
-    Ok(figures)
+    Ok(measurements)
 }
 
-fn row(step: &str, mut figures: Figures, took: Duration) -> Vec<String> {
-    figures.latencies.sort_unstable();
+fn row(step: &str, mut measurements: Measurements, took: Duration) -> Vec<String> {
+    measurements.latencies.sort_unstable();
     let rate = |count: u64| format!("{:.0}", count as f64 / took.as_secs_f64());
     let at = |part: f64| {
-        let last = figures.latencies.len().saturating_sub(1);
-        let latency = figures.latencies.get((last as f64 * part).round() as usize);
+        let last = measurements.latencies.len().saturating_sub(1);
+        let latency = measurements
+            .latencies
+            .get((last as f64 * part).round() as usize);
         latency.map_or_else(
             || "-".to_owned(),
             |latency| format!("{:.2} ms", latency.as_secs_f64() * 1e3),
         )
     };
-    let requests = figures.latencies.len() as u64;
+    let requests = measurements.latencies.len() as u64;
     vec![
         step.to_owned(),
-        rate(figures.messages),
+        rate(measurements.messages),
         rate(requests),
         at(0.5),
         at(0.99),
@@ -208,11 +210,11 @@ mod tests {
     #[test]
     fn a_row_gives_rates_and_percentiles() {
         let latencies = (1..=100).rev().map(Duration::from_millis).collect();
-        let figures = Figures {
+        let measurements = Measurements {
             messages: 1_000,
             latencies,
         };
-        let row = row("send", figures, Duration::from_secs(2));
+        let row = row("send", measurements, Duration::from_secs(2));
         assert_eq!(
             row,
             ["send", "500", "50", "51.00 ms", "99.00 ms", "100.00 ms"]

@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use crate::connection::ProfileArgs;
 use crate::document::or_dash;
-use crate::view::{Of, age, ago, figure, table_of};
+use crate::view::{Of, age, ago, count_or_unknown, table_of};
 use crate::words::print;
 
 /// What is to be done.
@@ -134,7 +134,7 @@ fn table(document: &VideoList) -> String {
             format!("{} h", stream.retention_hours),
             match recording {
                 Some(recording) => or_dash(recording.bits_per_s.map(|bits| bits / 1_000)),
-                None => figure(None),
+                None => count_or_unknown(None),
             },
         ]
     })

@@ -4,7 +4,7 @@
 use super::clusters::{self, Cluster};
 use super::driver::{self, Load, Round};
 use crate::suite::Bench;
-use crate::suite::table::Figure;
+use crate::suite::table::Measurement;
 
 const NATS_TARGET: f64 = 2.0;
 const KAFKA_TARGET: f64 = 1.5;
@@ -102,7 +102,7 @@ pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
     let amplification = compare(bench, &cases, KAFKA_TARGET)
         .await?
         .write_amplification;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "bytes written per byte of random stream payload, per replica".to_owned(),
         measured: format!("{amplification:.2}"),
         target: format!("at most {WRITE_AMPLIFICATION_TARGET}"),

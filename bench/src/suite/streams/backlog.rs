@@ -12,7 +12,7 @@ use rustix::fs::Advice;
 
 use super::super::Bench;
 use super::super::server::Server;
-use super::super::table::Figure;
+use super::super::table::Measurement;
 use super::create;
 use crate::http::Api;
 use crate::load::drain::{self, Drained, Encoding};
@@ -62,7 +62,7 @@ pub(in super::super) async fn backlog(bench: &mut Bench) -> Result<(), String> {
         }
         bench
             .table
-            .figure(figure(name, &drained, &plain, from_disk));
+            .measurement(measurement(name, &drained, &plain, from_disk));
     }
     Ok(())
 }
@@ -142,12 +142,12 @@ async fn off_the_runtime<T: Send + 'static>(
     done.map_err(|error| error.to_string())?
 }
 
-fn figure(encoding: &str, drained: &Drained, plain: &Plain, from_disk: u64) -> Figure {
+fn measurement(encoding: &str, drained: &Drained, plain: &Plain, from_disk: u64) -> Measurement {
     let mb = |bytes: u64| bytes as f64 / 1e6;
     let data = drained.records * super::super::MESSAGE_BYTES as u64;
     let ours = mb(data) / drained.time.as_secs_f64();
     let theirs = mb(plain.bytes) / plain.time.as_secs_f64();
-    Figure {
+    Measurement {
         name: format!(
             "one node, GetRecords of {:.0} MB of uncached data, {SHARDS} shards at once, {encoding}",
             mb(data)
@@ -191,10 +191,10 @@ mod tests {
             bytes: 1_100_000_000,
             time: Duration::from_secs(1),
         };
-        let figure = figure("JSON", &drained, &plain, 1_090_000_000);
-        assert_eq!(figure.met, Some(false));
+        let result = measurement("JSON", &drained, &plain, 1_090_000_000);
+        assert_eq!(result.met, Some(false));
         assert_eq!(
-            figure.measured,
+            result.measured,
             "512 MB/s in responses of 1600 MB, direct file read 1100 MB/s (46.5 %); 1090 MB came from the disk"
         );
     }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::super::Bench;
 use super::super::server::Server;
-use super::super::table::{Figure, ms};
+use super::super::table::{Measurement, ms};
 use super::{active, call, create};
 use crate::http::Api;
 use crate::load::{Plan, push, tail};
@@ -27,7 +27,7 @@ pub(in super::super) async fn tail(bench: &mut Bench) -> Result<(), String> {
     let got = tail::run(&plan(bench, &nodes, "put to GetRecords"), &shards, EVERY).await;
     let got = got.map_err(|error| format!("GetRecords: {error}"))?;
     let p50_us = got.latency.p50_us;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "three nodes, from put to GetRecords with continuous polling, p50".to_owned(),
         measured: format!("{} ms", ms(p50_us)),
         target: format!("< {} ms", ms(GET_P50_US)),
@@ -40,7 +40,7 @@ pub(in super::super) async fn tail(bench: &mut Bench) -> Result<(), String> {
     let pushed = push::run(&plan, &consumer, &shards, EVERY).await;
     let pushed = pushed.map_err(|error| format!("SubscribeToShard: {error}"))?;
     let (p50_us, p99_us) = (pushed.latency.p50_us, pushed.latency.p99_us);
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "three nodes, from put to SubscribeToShard, p50 and p99".to_owned(),
         measured: format!("{} ms, {} ms", ms(p50_us), ms(p99_us)),
         target: format!("< {} ms, < {} ms", ms(PUSH_P50_US), ms(PUSH_P99_US)),

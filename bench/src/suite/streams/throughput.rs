@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::Bench;
 use super::super::server::Server;
-use super::super::table::Figure;
+use super::super::table::Measurement;
 use super::super::throughput::median;
 use super::{create, delete};
 use crate::http::Api;
@@ -48,7 +48,9 @@ async fn compare(bench: &mut Bench, subject: &[Server], who: &str) -> Result<(),
         }
         let (bare, ours) = (median(bare), median(ours));
         let name = format!("{who}, {what}, 64 connections");
-        bench.table.figure(figure(name, batch, &ours, &bare));
+        bench
+            .table
+            .measurement(measurement(name, batch, &ours, &bare));
         bench.table.load(bare);
         bench.table.load(ours);
     }
@@ -64,13 +66,13 @@ async fn load(plan: &Plan, server: &Server) -> Result<Report, String> {
     Ok(report)
 }
 
-fn figure(name: String, batch: usize, ours: &Report, bare: &Report) -> Figure {
+fn measurement(name: String, batch: usize, ours: &Report, bare: &Report) -> Measurement {
     let measured = match batch {
         1 => format!("{:.0} requests/s", ours.messages_per_s),
         500 => format!("{:.0} MB/s", mb_per_s(ours)),
         _ => format!("{:.0} records/s", ours.messages_per_s),
     };
-    Figure {
+    Measurement {
         name,
         measured,
         target: String::new(),

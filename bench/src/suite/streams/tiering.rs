@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use super::super::seaweedfs::{self, BUCKET, KEY, SeaweedFs};
 use super::super::server::Server;
-use super::super::table::Figure;
+use super::super::table::Measurement;
 use super::super::{Bench, MESSAGE_BYTES, outage};
 use super::{backlog, create};
 use crate::http::{CallError, Connection};
@@ -62,7 +62,7 @@ pub(in super::super) async fn tiering(bench: &mut Bench) -> Result<(), String> {
         replay_mib = replay_mib.max(usage::resident_max_mib(node[0].pid()));
         let downloaded = metric(&node[0], "downloaded_bytes_total").await?;
         let rate = mb(data_bytes) / replay.time.as_secs_f64();
-        bench.table.figure(Figure {
+        bench.table.measurement(Measurement {
             name: format!(
                 "one node, GetRecords of {:.0} MB with at most {:.0} MB local, {SHARDS} shards, {name}",
                 mb(data_bytes), mb(limit)
@@ -76,7 +76,7 @@ pub(in super::super) async fn tiering(bench: &mut Bench) -> Result<(), String> {
             ratio: None,
         });
     }
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "one node, peak memory while replaying a tiered stream".to_owned(),
         measured: format!("{replay_mib:.0} MiB; {fill_mib:.0} MiB while writing and uploading"),
         target: format!("under {MEMORY_TARGET_MIB:.0} MiB"),

@@ -2,7 +2,7 @@
 
 use super::super::Bench;
 use super::super::backlog::waiting;
-use super::super::table::{Figure, ms};
+use super::super::table::{Measurement, ms};
 use super::{arrive, create, make, subscribe};
 use crate::http::{self, Api};
 use crate::load::{Latency, histogram};
@@ -44,7 +44,7 @@ pub(in super::super) async fn filtered(bench: &mut Bench) -> Result<(), String> 
     create(&node[0].http, "alone").await?;
     let alone = publishes(bench, &node[0].http, "alone", "k1").await?;
     let found = publishes(bench, &node[0].http, TOPIC, "k1").await?;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("one client's Publish, {count} filtered subscriptions, {MATCHING} match"),
         measured: format!(
             "p50 {} ms, p99 {} ms (without subscriptions: {} ms, {} ms)",

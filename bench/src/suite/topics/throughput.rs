@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::super::server::Server;
-use super::super::table::{Figure, ms};
+use super::super::table::{Measurement, ms};
 use super::super::throughput::median;
 use super::super::{Bench, create as create_queue, delete};
 use super::fan_out::{FanOut, QUEUES};
@@ -53,7 +53,7 @@ async fn to_nobody(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
     }
     let (sends, publishes) = (median(sends), median(publishes));
     let ratio = publishes.messages_per_s / sends.messages_per_s;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: "one node, Publish without subscriptions, 64 connections".to_owned(),
         measured: format!(
             "{:.0} messages/s ({:.1} % of SendMessage's {:.0})",
@@ -95,7 +95,7 @@ async fn to_queues(
     arrive(&node[0], queues, expected).await?;
     let deliveries = report.messages * queues.len() as u64;
     let per_s = deliveries as f64 / started.elapsed().as_secs_f64();
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!("one node, Publish to {QUEUES} queues, raw, 64 connections"),
         measured: format!("{per_s:.0} deliveries/s, stored but not consumed"),
         target: format!("{DELIVERIES_PER_S} deliveries/s"),
@@ -123,7 +123,7 @@ async fn to_receipt(bench: &mut Bench, node: &[Server], FanOut { topic, queues }
     };
     let report = steady::fan_out(&plan, queues).await;
     let p50_us = report.latency.p50_us;
-    bench.table.figure(Figure {
+    bench.table.measurement(Measurement {
         name: format!(
             "one node, raw, received and deleted, {WINDOW} in flight: publish to receipt"
         ),

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::document::or_dash;
 use crate::error::Error;
 use crate::view::patterns::Sample;
-use crate::view::{Of, VALUE_CHARS_MAX, age, figure, shown, table_of};
+use crate::view::{Of, VALUE_CHARS_MAX, age, count_or_unknown, shown, table_of};
 use crate::words::{one_line, print};
 
 /// Maximum characters of a log line, which is the size of a whole log tail.
@@ -159,23 +159,23 @@ fn page(document: &FunctionDetails) -> String {
         let function = &document.function;
         say(format!(
             "processes: {}; {} idle, {} busy; up to {} invocations at once",
-            figure(function.processes()),
-            figure(idle_processes(function)),
-            figure(function.busy),
-            figure(function.workers()),
+            count_or_unknown(function.processes()),
+            count_or_unknown(idle_processes(function)),
+            count_or_unknown(function.busy),
+            count_or_unknown(function.workers()),
         ));
     }
     say(format!(
         "{} invocations, {} of them failed; average duration {} ms",
-        figure(document.function.invocations),
-        figure(document.function.errors),
-        figure(document.function.average_ms),
+        count_or_unknown(document.function.invocations),
+        count_or_unknown(document.function.errors),
+        count_or_unknown(document.function.average_ms),
     ));
     if let Some(error) = &document.function.last_error {
         say(format!("last error: {}", one_line(error, LINE_CHARS_MAX)));
     }
     if let Some(error) = document.function.destination_error.as_deref() {
-        let count = figure(document.function.undelivered_events);
+        let count = count_or_unknown(document.function.undelivered_events);
         say(format!(
             "{count} asynchronous events are waiting for their destination or dead-letter queue"
         ));
@@ -189,7 +189,7 @@ fn page(document: &FunctionDetails) -> String {
         say(format!(
             "{}: {} waiting{behind}{is_paused}",
             source.arn,
-            figure(source.waiting),
+            count_or_unknown(source.waiting),
         ));
         for filter in &source.filters {
             say(format!("  filter: {}", one_line(filter, LINE_CHARS_MAX)));
@@ -224,11 +224,11 @@ fn table(document: &FunctionList) -> String {
             .or(function.last_error.as_deref());
         [
             function.name.clone(),
-            figure(idle_processes(function)),
-            figure(function.busy),
-            figure(function.invocations),
-            figure(function.errors),
-            figure(function.waiting()),
+            count_or_unknown(idle_processes(function)),
+            count_or_unknown(function.busy),
+            count_or_unknown(function.invocations),
+            count_or_unknown(function.errors),
+            count_or_unknown(function.waiting()),
             or_dash(error.map(|error| one_line(error, VALUE_CHARS_MAX))),
         ]
     })

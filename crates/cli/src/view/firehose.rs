@@ -6,7 +6,7 @@ use levada_admin_model::firehose::{
 };
 use serde_json::json;
 
-use super::{Of, VALUE_CHARS_MAX, age, ago, figure, replay, shown, table_of};
+use super::{Of, VALUE_CHARS_MAX, age, ago, count_or_unknown, replay, shown, table_of};
 use crate::document::or_dash;
 use crate::error::Error;
 use crate::words::{bytes_in_words, in_words, one_line, print};
@@ -131,7 +131,7 @@ fn page(document: &DeliveryStreamDetails) -> String {
     };
     say(format!(
         "{} records waiting{oldest}; the buffer is flushed at {} or after {}",
-        figure(stream.waiting),
+        count_or_unknown(stream.waiting),
         bytes_in_words(stream.buffer_bytes),
         in_words(stream.buffer_interval_ms)
     ));
@@ -187,7 +187,7 @@ fn table(document: &DeliveryStreamList) -> String {
         [
             stream.name.clone(),
             one_line(&stream.destination, VALUE_CHARS_MAX),
-            figure(stream.waiting),
+            count_or_unknown(stream.waiting),
             age(stream.oldest_age_ms),
             or_dash(last_error(stream, document.origin.at_ms)),
         ]

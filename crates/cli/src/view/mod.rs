@@ -162,7 +162,7 @@ pub(crate) fn shown<T: DeserializeOwned>(
 }
 
 /// Formats a count, or [`UNKNOWN`].
-pub(crate) fn figure(value: Option<u64>) -> String {
+pub(crate) fn count_or_unknown(value: Option<u64>) -> String {
     value.map_or_else(|| UNKNOWN.to_owned(), |value| value.to_string())
 }
 

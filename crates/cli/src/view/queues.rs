@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
-    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, explain_unknown, figure, heads, in_flight, kind, shown,
-    write_values,
+    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown, heads, in_flight,
+    kind, shown, write_values,
 };
 use crate::cluster::align;
 use crate::document::{or_dash, parse};
@@ -234,14 +234,14 @@ fn table(document: &Listing) -> String {
     rows[0].extend(heads(["dead-letter queue", "dead letters"]));
     rows.extend(document.queues.iter().map(|ListedQueue { queue, rates }| {
         let mut row = vec![queue.name.clone()];
-        row.extend(figures(&queue.counts));
+        row.extend(count_cells(&queue.counts));
         if let Some(rates) = rates {
             row.extend([rates.in_per_s, rates.out_per_s].map(per_second));
         }
         let target = queue.dead_letters.as_ref();
         row.push(or_dash(target.map(|target| &target.queue)));
         row.push(match target {
-            Some(target) if target.exists => figure(target.messages),
+            Some(target) if target.exists => count_or_unknown(target.messages),
             Some(_) => "no such queue".to_owned(),
             None => "-".to_owned(),
         });
@@ -253,11 +253,11 @@ fn table(document: &Listing) -> String {
     out
 }
 
-fn figures(holds: &Counts) -> [String; 4] {
+fn count_cells(holds: &Counts) -> [String; 4] {
     [
-        figure(holds.waiting),
-        figure(holds.in_flight),
-        figure(holds.delayed),
+        count_or_unknown(holds.waiting),
+        count_or_unknown(holds.in_flight),
+        count_or_unknown(holds.delayed),
         age(holds.oldest_age_ms),
     ]
 }
@@ -295,7 +295,7 @@ async fn attributes(of: &Of, name: &str) -> Result<BTreeMap<String, String>, Err
 fn page(description: &Description) -> String {
     let document = &description.details;
     let mut out = String::new();
-    let [waiting, in_flight, delayed, oldest] = figures(&document.queue.counts);
+    let [waiting, in_flight, delayed, oldest] = count_cells(&document.queue.counts);
     // Writing to a String does not fail.
     let _ = writeln!(
         out,
@@ -314,7 +314,7 @@ fn page(description: &Description) -> String {
     );
     if let Some(dead_letters) = &document.queue.dead_letters {
         let there = if dead_letters.exists {
-            format!("which holds {}", figure(dead_letters.messages))
+            format!("which holds {}", count_or_unknown(dead_letters.messages))
         } else {
             "which does not exist, so messages stay in this queue".to_owned()
         };
@@ -340,8 +340,8 @@ fn page(description: &Description) -> String {
     ])];
     rows.extend(document.partitions.iter().map(|part| {
         let mut row = vec![part.partition.to_string(), or_dash(part.leader_label())];
-        row.extend(figures(&part.counts));
-        row.push(figure(part.counts.accepted));
+        row.extend(count_cells(&part.counts));
+        row.push(count_or_unknown(part.counts.accepted));
         row
     }));
     out.push('\n');

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, explain_unknown, figure, heads, shown, table_of,
+    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown, heads, shown,
+    table_of,
 };
 use crate::cluster::align;
 use crate::document::parse;
@@ -283,7 +284,7 @@ fn page(document: &StreamDetails) -> String {
             shard.shard.clone(),
             if shard.open { "open" } else { "closed" }.to_owned(),
             shard.partition.to_string(),
-            figure(shard.records),
+            count_or_unknown(shard.records),
             shard.estimated_bytes.map_or_else(unknown, bytes_in_words),
             age(shard.newest_age_ms),
             format!("{} - {}", shard.first_hash, shard.last_hash),

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::routes::{self, Listing, Target};
 use super::schedule_pipe_shared::{confirmation, facts};
-use super::{UNKNOWN, figure, shown, table_of};
+use super::{UNKNOWN, count_or_unknown, shown, table_of};
 use crate::connection::warn;
 use crate::document::{or_dash, parse};
 use crate::error::Error;
@@ -113,7 +113,7 @@ fn show(table: &TableDetails) -> String {
         ("table", Some(table.name.clone())),
         ("ARN", Some(table.arn.clone())),
         ("key", Some(schema.key.label())),
-        ("items", Some(figure(table.item_count))),
+        ("items", Some(count_or_unknown(table.item_count))),
         ("size", Some(size.unwrap_or_else(|| UNKNOWN.to_owned()))),
         (
             "stream",
@@ -183,7 +183,7 @@ async fn delete(target: &Target, is_confirmed: bool) -> Result<String, Error> {
         return Err(Error::Message(format!(
             "table {} is not empty (items: {}); add --yes to delete it with its items",
             table.name,
-            figure(table.item_count)
+            count_or_unknown(table.item_count)
         )));
     }
     let (client, input) = (

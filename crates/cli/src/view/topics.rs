@@ -7,7 +7,7 @@ use levada_admin_model::topics::{DeliveryError, TopicDetails, TopicList};
 use serde_json::json;
 
 use super::{
-    Of, VALUE_CHARS_MAX, age, ago, explain_unknown, figure, heads, kind, shown, table_of,
+    Of, VALUE_CHARS_MAX, age, ago, count_or_unknown, explain_unknown, heads, kind, shown, table_of,
     write_values,
 };
 use crate::cluster::align;
@@ -108,7 +108,7 @@ fn page(document: &TopicDetails) -> String {
     rows.extend(document.subscriptions.iter().map(|subscription| {
         let is_confirmed = subscription.confirmed;
         let backlog = if subscription.is_pushed {
-            figure(subscription.backlog)
+            count_or_unknown(subscription.backlog)
         } else {
             "-".to_owned()
         };

@@ -5,7 +5,6 @@
 
 mod background;
 mod environment;
-mod figures;
 #[cfg(test)]
 mod lost_blocks;
 mod node;
@@ -15,13 +14,14 @@ mod readiness;
 mod replace_data;
 mod start;
 mod start_phase;
+mod stats;
 mod status;
 
 pub use environment::{Environment, OpenStores, StorePaths, Stores};
-pub use figures::NodeStats;
 pub use levada_cluster::{MemberHealth, RepairStatus, StartError};
 pub use levada_router::DiskSpaceProbe;
 pub use node::Node;
 pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};
 pub use start_phase::StartPhase;
+pub use stats::NodeStats;
 pub use status::{ChangeStatus, ClusterStatus, MemberStatus, PartitionStatus, ReplicaStatus};

@@ -18,19 +18,19 @@ const NEW_SHARE_PERCENT: u64 = 25;
 /// The latest write load of each partition.
 #[derive(Default)]
 pub struct Loads {
-    figures: Mutex<BTreeMap<PartitionId, Figure>>,
+    by_partition: Mutex<BTreeMap<PartitionId, PartitionLoad>>,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Figure {
+struct PartitionLoad {
     bytes_per_s: u64,
     /// The total bytes that the local replica had applied at the last measurement.
     applied: Option<u64>,
 }
 
 impl Loads {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Figure>> {
-        self.figures.lock().unwrap_or_else(|e| e.into_inner())
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, PartitionLoad>> {
+        self.by_partition.lock().unwrap_or_else(|e| e.into_inner())
     }
 
     /// A partition's proposal bytes per second, as a moving average.
@@ -40,20 +40,20 @@ impl Loads {
 
     /// Stores the load that the leader reports for a partition without a local replica.
     pub(crate) fn set_reported(&self, partition: PartitionId, bytes_per_s: u64) {
-        let figure = Figure {
+        let load = PartitionLoad {
             bytes_per_s,
             applied: None,
         };
-        self.lock().insert(partition, figure);
+        self.lock().insert(partition, load);
     }
 
     fn measure(&self, partition: PartitionId, applied: u64) {
-        let mut figures = self.lock();
-        let figure = figures.entry(partition).or_default();
-        if let Some(before) = figure.applied.replace(applied) {
+        let mut by_partition = self.lock();
+        let load = by_partition.entry(partition).or_default();
+        if let Some(before) = load.applied.replace(applied) {
             let new = applied.saturating_sub(before) / MEASURE_EVERY.as_secs();
-            let old = figure.bytes_per_s;
-            figure.bytes_per_s = (new * NEW_SHARE_PERCENT + old * (100 - NEW_SHARE_PERCENT)) / 100;
+            let old = load.bytes_per_s;
+            load.bytes_per_s = (new * NEW_SHARE_PERCENT + old * (100 - NEW_SHARE_PERCENT)) / 100;
         }
     }
 }

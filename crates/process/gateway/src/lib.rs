@@ -39,6 +39,6 @@ pub use console::{Console, ConsoleError, ConsoleResponse, Desk, Visit, Visitor};
 pub use front::Gateway;
 pub use levada_identity::{AuthMode, ModeSetting, RootKey};
 pub use listener::{Listening, bind, listen, serve_stream};
-pub use metrics::{ActionFigures, LATENCY_BOUNDS_MICROS, Outcome, RequestMetrics};
+pub use metrics::{ActionMetrics, LATENCY_BOUNDS_MICROS, Outcome, RequestMetrics};
 pub use options::{AdminCallers, GatewayOptions};
 pub use tls::{Tls, TlsError, Validity, read_authorities, read_certified};

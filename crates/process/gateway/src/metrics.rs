@@ -53,7 +53,7 @@ struct PerAction {
 
 /// A snapshot of one action's metrics.
 #[derive(Clone, Debug, Default)]
-pub struct ActionFigures {
+pub struct ActionMetrics {
     /// The action's name, or `unknown` for unrecognized requests.
     pub action: &'static str,
     /// Requests by outcome, in the order of [`Outcome::ALL`].
@@ -162,12 +162,12 @@ impl RequestMetrics {
 
     /// The counters of every action that was called. Actions of different services with the same name are added up, because
     /// the name is the only label.
-    pub fn actions(&self) -> Vec<ActionFigures> {
+    pub fn actions(&self) -> Vec<ActionMetrics> {
         let named = self
             .services
             .iter()
             .flat_map(|(api, actions)| api.actions.iter().copied().zip(actions));
-        let mut by_name = BTreeMap::<_, ActionFigures>::new();
+        let mut by_name = BTreeMap::<_, ActionMetrics>::new();
         for (action, counters) in named.chain([("unknown", &self.unknown)]) {
             let sum = by_name.entry(action).or_default();
             sum.action = action;

@@ -262,7 +262,7 @@ impl Admin for Pages {
     fn metrics(&self) -> String {
         let ready = self.ready().is_ok();
         let auth = self.mode();
-        let node = self.with_node(|node| prometheus::NodeFigures {
+        let node = self.with_node(|node| prometheus::NodeMetrics {
             status: node.status(),
             stats: node.stats(),
             backups: crate::backups::last(&node.operator()),

@@ -15,7 +15,7 @@ use levada_node::{ClusterStatus, MemberHealth, NodeStats};
 use crate::process::Process;
 
 /// A snapshot of a node's metrics.
-pub(crate) struct NodeFigures {
+pub(crate) struct NodeMetrics {
     pub(crate) status: ClusterStatus,
     pub(crate) stats: NodeStats,
     pub(crate) backups: Vec<LastBackup>,
@@ -28,7 +28,7 @@ pub(crate) struct NodeFigures {
 pub(crate) fn page(
     requests: &RequestMetrics,
     host: Option<&Host>,
-    node: Option<&NodeFigures>,
+    node: Option<&NodeMetrics>,
     ready: bool,
     up: Duration,
 ) -> String {
@@ -233,12 +233,12 @@ fn write_requests(page: &mut Page, requests: &RequestMetrics) {
     }
 }
 
-fn write_queues(page: &mut Page, node: &NodeFigures) {
+fn write_queues(page: &mut Page, node: &NodeMetrics) {
     let named = node
         .stats
         .queues
         .iter()
-        .filter_map(|figures| Some((node.broker.queue(figures.0)?, figures)))
+        .filter_map(|entry| Some((node.broker.queue(entry.0)?, entry)))
         // Subscriptions' delivery queues have internal names that users do not know.
         .filter(|(queue, _)| queue.subscription.is_none());
     let named: Vec<_> = named.collect();
@@ -279,7 +279,7 @@ fn write_queues(page: &mut Page, node: &NodeFigures) {
     }
 }
 
-fn write_stream_queues(page: &mut Page, node: &NodeFigures) {
+fn write_stream_queues(page: &mut Page, node: &NodeMetrics) {
     let name = "levada_stream_queue_expired_records";
     page.family(
         name,
@@ -300,7 +300,7 @@ fn write_stream_queues(page: &mut Page, node: &NodeFigures) {
     }
 }
 
-fn write_dropped(page: &mut Page, node: &NodeFigures) {
+fn write_dropped(page: &mut Page, node: &NodeMetrics) {
     let name = "levada_records_dropped_total";
     let help = "Records that this node discarded without delivering them";
     page.family(name, "counter", help);

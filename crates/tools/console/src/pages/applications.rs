@@ -4,7 +4,7 @@ use levada_admin_model::applications::{Application, ApplicationDetails, Applicat
 use maud::html;
 use serde_json::json;
 
-use super::components::{age, figure, tile};
+use super::components::{age, count_or_unknown, tile};
 use super::result;
 use super::topics::later;
 use crate::documents::PageError;
@@ -83,7 +83,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         dl.tiles {
             (tile("State", &html! { (state(&found.application)) }, &html! { "for " (since(view, &found.application)) }))
             (tile("Lag", &age(found.application.lag_ms), &html! { "on input streams, reported by Flink" }))
-            (tile("Snapshots", &figure(Some(snapshots)), &html! { @if let Some(last) = found.snapshots.first() { "latest " (words::age(view.now_ms.saturating_sub(last.at_ms))) " ago" } }))
+            (tile("Snapshots", &count_or_unknown(Some(snapshots)), &html! { @if let Some(last) = found.snapshots.first() { "latest " (words::age(view.now_ms.saturating_sub(last.at_ms))) " ago" } }))
         }
         @for section in &results { (section) }
         section aria-labelledby="operations" {

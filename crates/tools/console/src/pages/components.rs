@@ -7,7 +7,7 @@ use crate::view::View;
 use crate::words;
 
 /// A count, or a placeholder if its partition's leader did not respond.
-pub(crate) fn figure(value: Option<u64>) -> Markup {
+pub(crate) fn count_or_unknown(value: Option<u64>) -> Markup {
     html! {
         @match value {
             Some(value) => { (words::count(value)) }

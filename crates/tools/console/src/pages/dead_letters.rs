@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::components::{age, figure, freshness, pager, section_error};
+use super::components::{age, count_or_unknown, freshness, pager, section_error};
 use super::find;
 use super::queue::{position_segment, times};
 use super::queues::growth;
@@ -51,7 +51,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                             @for (n, source) in row.sources.iter().enumerate() { @if n > 0 { ", " } a href=(links::resource(view, source)) { (source.name) } }
                             @if row.source_count > row.sources.len() { " and " (row.source_count - row.sources.len()) " more" }
                         }
-                        td.number data-label="Dead letters" { span.dead[queue.stored() > 0] { (figure(queue.backlog.map(|_| queue.stored()))) } }
+                        td.number data-label="Dead letters" { span.dead[queue.stored() > 0] { (count_or_unknown(queue.backlog.map(|_| queue.stored()))) } }
                         td.number data-label="Growth rate" { (growth(queue)) }
                         td.number data-label="Oldest message" { (age(queue.oldest_age_ms)) }
                     }
@@ -132,7 +132,7 @@ pub(crate) async fn page(
         (redrive::confirmation(view))
         nav.breadcrumbs aria-label="Breadcrumbs" { a href=(view.link(&["dead-letters"], &[])) { "Dead letters" } }
         div.head {
-            h1 { (name) " " small { (figure(count)) " dead letters" @if !sources.is_empty() { " from " (names(view, sources)) } } }
+            h1 { (name) " " small { (count_or_unknown(count)) " dead letters" @if !sources.is_empty() { " from " (names(view, sources)) } } }
             a href=(view.link(&["queues", name], &[])) { "View queue details" }
         }
         @for said in workers(view, functions.as_ref().ok(), sources) { (said) }

@@ -5,7 +5,7 @@ use levada_admin_model::topology::Kind;
 use maud::html;
 use serde_json::json;
 
-use super::components::{age, figure, tile};
+use super::components::{age, count_or_unknown, tile};
 use super::topics::later;
 use crate::chart;
 use crate::documents::PageError;
@@ -30,7 +30,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     tr data-row {
                         td.name { a href=(view.link(&["delivery", name], &[])) { (name) } }
                         td data-label="Destination" { bdi { (stream.destination) } }
-                        td.number data-label="Pending records" { (figure(stream.waiting)) }
+                        td.number data-label="Pending records" { (count_or_unknown(stream.waiting)) }
                         td.number data-label="Oldest record" { (age(stream.oldest_age_ms)) }
                         td data-label="State" { @if stream.last_error.is_some() { span.refused { "failing" } } @else { "active" } }
                     }
@@ -73,7 +73,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
             }
         }
         dl.tiles {
-            (tile("Pending records", &figure(stream.waiting), &html! { "not yet delivered" }))
+            (tile("Pending records", &count_or_unknown(stream.waiting), &html! { "not yet delivered" }))
             (tile("Oldest record", &age(stream.oldest_age_ms), &html! { "buffer flushes after " (after) " or at " (at) }))
             @if let Some(upload) = &stream.upload {
                 (tile("Uploading", &html! { (words::bytes(upload.bytes)) }, &html! { "for " (age(Some(upload.age_ms))) }))

@@ -7,7 +7,7 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::components::{figure, section_error, tile};
+use super::components::{count_or_unknown, section_error, tile};
 use super::header;
 use super::topics::later;
 use crate::documents::PageError;
@@ -39,10 +39,10 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     @let errors = function.errors;
                     tr data-row {
                         td.name { a href=(view.link(&["functions", name], &[])) { (name) } }
-                        td.number data-label="Processes" { (figure(function.processes())) }
-                        td.number data-label="Backlog" { (figure(waiting)) }
-                        td.number data-label="Invocations" { (figure(function.invocations)) }
-                        td.number data-label="Errors" { span class=[(errors > Some(0)).then_some("dead")] { (figure(errors)) } }
+                        td.number data-label="Processes" { (count_or_unknown(function.processes())) }
+                        td.number data-label="Backlog" { (count_or_unknown(waiting)) }
+                        td.number data-label="Invocations" { (count_or_unknown(function.invocations)) }
+                        td.number data-label="Errors" { span class=[(errors > Some(0)).then_some("dead")] { (count_or_unknown(errors)) } }
                         td data-label="State" { (state(function)) }
                     }
                 } }
@@ -87,10 +87,10 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
     let body = html! {
         (header::resource(view, "functions", name, &html! { "function, timeout " (function.timeout_secs) " s, memory " (function.memory_mb) " MB" }))
         dl.tiles {
-            (tile("Processes", &figure(function.processes()), &html! { (figure(function.busy)) " busy" }))
-            (tile("Invocations", &figure(function.invocations), &html! { @if let Some(ms) = average { (words::count(ms)) " ms average duration" } }))
-            (tile("Asynchronous events", &figure(function.pending_events), &html! { "waiting or in flight" }))
-            (tile("Errors", &figure(function.errors), &html! { "since this node started" }))
+            (tile("Processes", &count_or_unknown(function.processes()), &html! { (count_or_unknown(function.busy)) " busy" }))
+            (tile("Invocations", &count_or_unknown(function.invocations), &html! { @if let Some(ms) = average { (words::count(ms)) " ms average duration" } }))
+            (tile("Asynchronous events", &count_or_unknown(function.pending_events), &html! { "waiting or in flight" }))
+            (tile("Errors", &count_or_unknown(function.errors), &html! { "since this node started" }))
         }
         @if function.workers() == Some(0) {
             p { "No process is running this function. To start one, run:" } (copied(&(view.command(&["functions", "run", "--region", view.scope.region.as_str(), name]) + " -- COMMAND")))
@@ -141,7 +141,7 @@ fn given(view: &View<'_>, source: &EventSource) -> Markup {
     html! {
         div.actions {
             p {
-                a href=(view.link(&[section, name], &[])) { b { (name) } } ": " (figure(source.waiting)) " in backlog"
+                a href=(view.link(&[section, name], &[])) { b { (name) } } ": " (count_or_unknown(source.waiting)) " in backlog"
                 @if let Some(ms) = behind { ", " (words::age(ms)) " behind" }
                 @if !is_enabled { ", " b { "paused" } }
             }

@@ -7,7 +7,7 @@ use levada_admin_model::topology::{Checks, QueueTotals};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::components::{age, figure, section_error, tile};
+use super::components::{age, count_or_unknown, section_error, tile};
 use super::troubles::{self, Severity, Trouble, said_with_code};
 use crate::layout::{Bar, Page};
 use crate::topology::links;
@@ -78,7 +78,7 @@ pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
         .partition(|trouble| trouble.severity == Severity::Note);
     let body = html! {
         div.head { h1 { (headline(bar, silent.is_empty())) } span.soft { "All regions" } }
-        dl.tiles.brief { (figures(view, checks.as_ref().ok().map(|checks| &checks.queues), status.as_ref().ok())) }
+        dl.tiles.brief { (summary_tiles(view, checks.as_ref().ok().map(|checks| &checks.queues), status.as_ref().ok())) }
         @for part in &silent { (part) }
         @if !wrong.is_empty() { (grouped(&wrong)) }
         @if let Ok(checks) = &checks { (super::components::freshness(view, checks.at_ms, false)) }
@@ -159,7 +159,7 @@ fn one(trouble: &Trouble, others: &[&Trouble]) -> Markup {
 }
 
 /// Summary statistics, which are shown with or without findings.
-fn figures(view: &View<'_>, queues: Option<&QueueTotals>, status: Option<&Status>) -> Markup {
+fn summary_tiles(view: &View<'_>, queues: Option<&QueueTotals>, status: Option<&Status>) -> Markup {
     let members = status
         .map(|status| status.members.len())
         .unwrap_or_default();
@@ -172,7 +172,7 @@ fn figures(view: &View<'_>, queues: Option<&QueueTotals>, status: Option<&Status
     });
     html! {
         @if let Some(queues) = queues {
-            (tile("Messages available", &figure(Some(queues.available)), &html! { "in " (words::of(queues.count, "queue", "queues")) }))
+            (tile("Messages available", &count_or_unknown(Some(queues.available)), &html! { "in " (words::of(queues.count, "queue", "queues")) }))
             (tile("Age of oldest message", &age(queues.oldest.as_ref().and_then(|queue| queue.oldest_age_ms)), &html! {
                 @if let Some(queue) = &queues.oldest { a href=(links::resource(view, queue)) { (queue.name) } } @else { "no backlog" }
             }))

@@ -5,7 +5,7 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::components::{age, figure, section_error, tile};
+use super::components::{age, count_or_unknown, section_error, tile};
 use super::{find, header, trace};
 use crate::documents::PageError;
 use crate::layout::{Page, empty};
@@ -35,7 +35,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, PageError>
         crate::topology::alarms(view, &arn),
     );
     let queue = queue?;
-    let figures = &queue.queue.counts;
+    let counts = &queue.queue.counts;
     let sources = &queue.dead_letter_sources;
     let body = html! {
         (redrive::confirmation(view))
@@ -49,12 +49,12 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, PageError>
             }
         }
         dl.tiles.brief {
-            (tile("Messages available", &figure(figures.waiting), &html! { @if queue.blocked_groups.is_empty() { "ready to be received" } @else { "including blocked messages" } }))
-            (tile("Oldest message", &age(figures.oldest_age_ms), &html! { "time in the queue" }))
-            (tile("In flight", &figure(figures.in_flight), &html! { "received, not yet deleted" }))
-            (tile("Delayed", &figure(figures.delayed), &html! { "not yet available" }))
+            (tile("Messages available", &count_or_unknown(counts.waiting), &html! { @if queue.blocked_groups.is_empty() { "ready to be received" } @else { "including blocked messages" } }))
+            (tile("Oldest message", &age(counts.oldest_age_ms), &html! { "time in the queue" }))
+            (tile("In flight", &count_or_unknown(counts.in_flight), &html! { "received, not yet deleted" }))
+            (tile("Delayed", &count_or_unknown(counts.delayed), &html! { "not yet available" }))
             @if let Some(dead) = &queue.queue.dead_letters {
-                (tile("Dead letters", &figure(dead.messages), &html! {
+                (tile("Dead letters", &count_or_unknown(dead.messages), &html! {
                     @if dead.exists { "in " a href=(view.link(&["dead-letters", &dead.queue], &[])) { (dead.queue) } }
                     @else { span.refused { (dead.queue) " does not exist" } }
                 }))
@@ -182,8 +182,8 @@ fn settings(queue: &QueueDetails) -> Markup {
                     tr {
                         td.number data-label="Partition" { (part.partition) }
                         td data-label="Leader" { (part.leader_label().unwrap_or("none")) }
-                        td.number data-label="Messages available" { (figure(part.counts.waiting)) }
-                        td.number data-label="In flight" { (figure(part.counts.in_flight)) }
+                        td.number data-label="Messages available" { (count_or_unknown(part.counts.waiting)) }
+                        td.number data-label="In flight" { (count_or_unknown(part.counts.in_flight)) }
                         td.number data-label="Oldest message" { (age(part.counts.oldest_age_ms)) }
                     }
                 } }

@@ -3,7 +3,7 @@
 use levada_admin_model::topology::Node;
 use maud::{Markup, html};
 
-use super::components::{age, figure, freshness, pager, sorted_by};
+use super::components::{age, count_or_unknown, freshness, pager, sorted_by};
 use crate::documents::PageError;
 use crate::inventory::{self, QueueRow};
 use crate::layout::{Page, empty};
@@ -73,9 +73,9 @@ fn table(view: &View<'_>, rows: &[QueueRow], sort: &str, name_filter: &str) -> M
                                 @if row.source_count > 0 { " " span.badge { "dead-letter queue" } }
                             }
                             td.number data-label="Oldest message" { (age(queue.oldest_age_ms)) }
-                            td.number data-label="Messages available" { (figure(queue.backlog)) }
+                            td.number data-label="Messages available" { (count_or_unknown(queue.backlog)) }
                             td.number data-label="Growth rate" { (growth(queue)) }
-                            td.number data-label="In flight" { (figure(queue.in_flight)) }
+                            td.number data-label="In flight" { (count_or_unknown(queue.in_flight)) }
                             td.number data-label="Dead letters" { (dead_letters(view, row)) }
                         }
                     }
@@ -103,7 +103,7 @@ fn dead_letters(view: &View<'_>, row: &QueueRow) -> Markup {
             None => span.soft { "–" },
             Some(dead) if dead.is_missing => span.refused title=(dead.name) { "queue missing" },
             Some(dead) => {
-                a.dead[dead.stored() > 0] href=(view.link(&["dead-letters", &dead.name], &[])) title=(dead.name) { (figure(dead.backlog.map(|_| dead.stored()))) }
+                a.dead[dead.stored() > 0] href=(view.link(&["dead-letters", &dead.name], &[])) title=(dead.name) { (count_or_unknown(dead.backlog.map(|_| dead.stored()))) }
             }
         }
     }

@@ -42,7 +42,7 @@ struct Moving {
     /// All fields, in order.
     columns: Vec<String>,
     /// The numeric columns.
-    figures: Vec<String>,
+    numeric_columns: Vec<String>,
     /// The column that is charted.
     drawn: Option<String>,
     /// The latest row of each key.
@@ -206,12 +206,13 @@ impl Moving {
             .iter()
             .filter(|name| all(name, &|value| time(value).is_some()))
             .collect();
-        let is_figure = |name: &&String| !times.contains(name) && all(name, &Value::is_number);
-        let figures: Vec<String> = columns.iter().filter(is_figure).cloned().collect();
-        let is_key = |name: &&String| !times.contains(name) && !figures.contains(name);
+        let is_numeric = |name: &&String| !times.contains(name) && all(name, &Value::is_number);
+        let numeric_columns: Vec<String> = columns.iter().filter(is_numeric).cloned().collect();
+        let is_key = |name: &&String| !times.contains(name) && !numeric_columns.contains(name);
         let keys: Vec<&String> = columns.iter().filter(is_key).collect();
-        let requested = requested.and_then(|name| figures.iter().find(|figure| *figure == name));
-        let drawn = requested.or(figures.last()).cloned();
+        let requested =
+            requested.and_then(|name| numeric_columns.iter().find(|metric| *metric == name));
+        let drawn = requested.or(numeric_columns.last()).cloned();
         // Use the row's first time column, or else its arrival time.
         let at = |row: &Row| times.first().and_then(|name| time(row.fields.get(*name)?));
         let mut latest: BTreeMap<String, (u64, Map<String, Value>)> = BTreeMap::new();
@@ -223,12 +224,12 @@ impl Moving {
                 .map(text);
             let key = key.collect::<Vec<_>>().join(", ");
             let at_ms = at(row).unwrap_or(row.at_ms);
-            let figure = drawn
+            let metric = drawn
                 .as_ref()
                 .and_then(|name| row.fields.get(name)?.as_f64());
-            if let Some(figure) = figure {
+            if let Some(metric) = metric {
                 // A repeated row replaces the earlier one.
-                lines.entry(key.clone()).or_default().insert(at_ms, figure);
+                lines.entry(key.clone()).or_default().insert(at_ms, metric);
             }
             let known = latest
                 .get(&key)
@@ -237,7 +238,7 @@ impl Moving {
                 latest.insert(key, (at_ms, row.fields.clone()));
             }
         }
-        let figure = |fields: &Map<String, Value>| {
+        let metric = |fields: &Map<String, Value>| {
             drawn
                 .as_ref()
                 .and_then(|name| fields.get(name)?.as_f64())
@@ -247,7 +248,7 @@ impl Moving {
             .into_iter()
             .map(|(key, (_, fields))| (key, fields))
             .collect();
-        latest.sort_by(|(_, a), (_, b)| figure(b).total_cmp(&figure(a)));
+        latest.sort_by(|(_, a), (_, b)| metric(b).total_cmp(&metric(a)));
         let drawn_keys = latest.iter().take(LINES_MAX);
         let lines = drawn_keys.filter_map(|(key, _)| {
             let line = lines.remove(key)?;
@@ -257,7 +258,7 @@ impl Moving {
         latest.truncate(ROWS_MAX);
         Self {
             columns,
-            figures,
+            numeric_columns,
             drawn,
             latest: latest.into_iter().map(|(_, fields)| fields).collect(),
             lines,
@@ -291,7 +292,7 @@ fn drawing(view: &View<'_>, stream: &str, result: &Moving) -> Markup {
         @if chart.times.len() > 1 {
             div.plots.large { (chart.render()) }
             div.segments role="group" aria-label="Charted field" {
-                @for field in &result.figures {
+                @for field in &result.numeric_columns {
                     a href=(view.link(&["streams", stream, "result"], &[("draw", field)])) aria-current=[(field == name).then_some("true")] { bdi { (field) } }
                 }
             }
@@ -311,14 +312,14 @@ fn shown(value: &Value) -> String {
 }
 
 fn table(result: &Moving) -> Markup {
-    let is_figure = |name: &String| result.figures.contains(name);
+    let is_numeric = |name: &String| result.numeric_columns.contains(name);
     html! {
         @if !result.latest.is_empty() {
             div.table { table {
-                thead { tr { @for name in &result.columns { th.number[is_figure(name)] { bdi { (name) } } } } }
+                thead { tr { @for name in &result.columns { th.number[is_numeric(name)] { bdi { (name) } } } } }
                 tbody { @for row in &result.latest { tr {
                     @for name in &result.columns {
-                        td.number[is_figure(name)] data-label=(name) { bdi { (row.get(name).map(shown).unwrap_or_default()) } }
+                        td.number[is_numeric(name)] data-label=(name) { bdi { (row.get(name).map(shown).unwrap_or_default()) } }
                     }
                 } } }
             } }
@@ -359,7 +360,7 @@ mod tests {
         let result = Moving::of(rows, None);
         assert_eq!(result.columns, ["page", "since", "views"]);
         assert_eq!(
-            (result.figures, result.drawn.as_deref()),
+            (result.numeric_columns, result.drawn.as_deref()),
             (vec!["views".to_owned()], Some("views"))
         );
         let views: Vec<&Value> = result.latest.iter().map(|row| &row["views"]).collect();

@@ -10,7 +10,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::components::{age, figure, section_error};
+use super::components::{age, count_or_unknown, section_error};
 use super::header;
 use super::topics::later;
 use crate::documents::PageError;
@@ -40,10 +40,10 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     tr data-row {
                         td.name { a href=(view.link(&["streams", name], &[])) { (name) } }
                         td data-label="State" { (stream.status.to_lowercase()) }
-                        td.number data-label="Open shards" { (figure(Some(stream.open_shards))) }
+                        td.number data-label="Open shards" { (count_or_unknown(Some(stream.open_shards))) }
                         td.number data-label="Retention" { (stream.retention_hours) " h" }
-                        td.number data-label="Fan-out consumers" { (figure(Some(stream.consumer_count))) }
-                        td.number data-label="Stream queues" { (figure(Some(stream.queue_count))) }
+                        td.number data-label="Fan-out consumers" { (count_or_unknown(Some(stream.consumer_count))) }
+                        td.number data-label="Stream queues" { (count_or_unknown(Some(stream.queue_count))) }
                     }
                 } }
             } }
@@ -99,7 +99,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
                     @let shard = &one.shard;
                     tr data-row {
                         td.name { a href=(view.link(&["streams", name], &[("shard", shard), ("from", "start")])) { (shard) } @if !one.open { " " span.badge { "closed" } } }
-                        td.number data-label="Records" { (figure(one.records)) }
+                        td.number data-label="Records" { (count_or_unknown(one.records)) }
                         td.number data-label="Size" { @if let Some(bytes) = one.estimated_bytes { "about " (words::bytes(bytes)) } }
                         td.number data-label="Newest record" { @if let Some(ms) = one.newest_age_ms { (words::age(ms)) " ago" } @else { (age(None)) } }
                         td.number data-label="Partition" { (one.partition) }

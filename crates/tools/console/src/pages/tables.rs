@@ -3,7 +3,7 @@
 use levada_admin_model::tables::{ItemPage, TableDetails, TableList, plain_json};
 use maud::{Markup, html};
 
-use super::components::{figure, tile};
+use super::components::{count_or_unknown, tile};
 use super::routes;
 use crate::api::DYNAMODB;
 use crate::documents::PageError;
@@ -69,8 +69,8 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> 
         (heading(view, &details, false))
         (routes::last_error(view, usage))
         dl.tiles {
-            (tile("Items", &figure(details.item_count), &html! { a href=(view.link(&[TABLES, name, "items"], &[])) { "Browse" } }))
-            (tile("Size", &details.size_bytes.map_or_else(|| figure(None), |bytes| html! { (words::bytes(bytes)) }), &html! { "held in memory" }))
+            (tile("Items", &count_or_unknown(details.item_count), &html! { a href=(view.link(&[TABLES, name, "items"], &[])) { "Browse" } }))
+            (tile("Size", &details.size_bytes.map_or_else(|| count_or_unknown(None), |bytes| html! { (words::bytes(bytes)) }), &html! { "held in memory" }))
             (routes::tiles("Consumers", usage))
         }
         dl.facts.card {

@@ -5,7 +5,7 @@ use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::components::{age, figure, section_error};
+use super::components::{age, count_or_unknown, section_error};
 use super::header;
 use crate::documents::PageError;
 use crate::layout::{Page, empty, scope_members};
@@ -49,8 +49,8 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
                     tr data-row {
                         td.name { a href=(view.link(&["topics", name], &[])) { (name) } @if topic.fifo { " " span.badge { "FIFO" } } }
                         td.number data-label="Failing subscriptions" { span class=[(*failing > 0).then_some("dead")] { (failing) } }
-                        td.number data-label="Subscriptions" { (figure(Some(topic.confirmed))) }
-                        td.number data-label="Pending confirmation" { (figure(Some(topic.pending))) }
+                        td.number data-label="Subscriptions" { (count_or_unknown(Some(topic.confirmed))) }
+                        td.number data-label="Pending confirmation" { (count_or_unknown(Some(topic.pending))) }
                     }
                 } }
             } }
@@ -145,7 +145,7 @@ fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest
                 }
             }
             @if subscription.is_pushed {
-                p { @if subscription.backlog == Some(0) { "No pending messages" } @else { (figure(subscription.backlog)) " pending" } @if let Some(ms) = subscription.oldest_age_ms { ", oldest " (age(Some(ms))) } }
+                p { @if subscription.backlog == Some(0) { "No pending messages" } @else { (count_or_unknown(subscription.backlog)) " pending" } @if let Some(ms) = subscription.oldest_age_ms { ", oldest " (age(Some(ms))) } }
             }
             @if let Some(error) = &subscription.last_error {
                 @let ago = words::age(view.now_ms.saturating_sub(error.at_ms));

@@ -30,7 +30,7 @@ struct Axes {
     /// The first time column. Without one, the arrival time is used.
     time: Option<usize>,
     /// The last numeric column.
-    figure: Option<usize>,
+    value: Option<usize>,
     /// The string columns, which identify a series.
     names: Vec<usize>,
 }
@@ -47,7 +47,7 @@ impl Axes {
             |(_, column): &(usize, &Column)| is(column, &["CHAR", "VARCHAR", "STRING", "BOOLEAN"]);
         Self {
             time: columns.iter().position(|column| is(column, &["TIMESTAMP"])),
-            figure: columns
+            value: columns
                 .iter()
                 .rposition(|column| is(column, &numbers) && !is(column, &["INTERVAL"])),
             names: columns
@@ -67,12 +67,12 @@ impl Chart {
             .iter()
             .filter(|row| matches!(row.change, Change::Insert | Change::UpdateAfter))
         {
-            let figure = axes.figure.and_then(|at| row.fields.get(at)?.as_f64());
+            let value_column = axes.value.and_then(|at| row.fields.get(at)?.as_f64());
             let time = match axes.time {
                 Some(at) => row.fields.get(at).and_then(|value| Form::Text.ms(value)),
                 None => Some(now_ms),
             };
-            let (Some(figure), Some(time)) = (figure, time) else {
+            let (Some(value_column), Some(time)) = (value_column, time) else {
                 continue;
             };
             let names: Vec<String> = axes
@@ -86,7 +86,7 @@ impl Chart {
                 continue;
             }
             let points = self.series.entry(name).or_default();
-            points.insert(time, figure);
+            points.insert(time, value_column);
             if points.len() > POINTS_MAX {
                 points.pop_first();
             }
@@ -106,14 +106,18 @@ impl Chart {
             self.drawn = 1;
             return out;
         };
-        let lowest = points().map(|(_, figure)| *figure).fold(0.0, f64::min);
-        let highest = points().map(|(_, figure)| *figure).fold(lowest, f64::max);
+        let lowest = points()
+            .map(|(_, value_column)| *value_column)
+            .fold(0.0, f64::min);
+        let highest = points()
+            .map(|(_, value_column)| *value_column)
+            .fold(lowest, f64::max);
         let highest = if highest > lowest {
             highest
         } else {
             lowest + 1.0
         };
-        let (top, bottom) = (figure(highest), figure(lowest));
+        let (top, bottom) = (format_value(highest), format_value(lowest));
         let margin = top.chars().count().max(bottom.chars().count()) + 1;
         let width = size.width.saturating_sub(margin + 1).max(10);
         let height = size
@@ -172,13 +176,15 @@ impl Chart {
         let gap = (width + margin).saturating_sub(margin + first.len() + last.len());
         let _ = writeln!(out, "{:margin$}{first}{:gap$}{last}", "", "");
         for ((name, points), colour) in self.series.iter().zip(COLOURS) {
-            let latest = points.last_key_value().map_or(0.0, |(_, figure)| *figure);
+            let latest = points
+                .last_key_value()
+                .map_or(0.0, |(_, value_column)| *value_column);
             let name: String = name.chars().take(size.width.saturating_sub(24)).collect();
             let _ = writeln!(
                 out,
                 "{:margin$}\x1b[{colour}m●\x1b[0m {name} {}",
                 "",
-                figure(latest)
+                format_value(latest)
             );
         }
         self.drawn = height + 1 + self.series.len();
@@ -187,7 +193,7 @@ impl Chart {
 }
 
 /// Formats a value compactly.
-fn figure(value: f64) -> String {
+fn format_value(value: f64) -> String {
     let size = value.abs();
     let (value, unit) = match size {
         _ if size >= 1e9 => (value / 1e9, "G"),

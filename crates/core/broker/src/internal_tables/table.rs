@@ -14,7 +14,7 @@ use levada_types::attribute::{decode_item, encode_item};
 use levada_types::{AccountId, AttributeValue, Item, Region, boxed};
 
 use crate::broker::Broker;
-use crate::model::{MARK, Table};
+use crate::model::{INTERNAL_PREFIX, Table};
 use crate::state::metadata_quota::Admission;
 
 const KIND: &str = "kind";
@@ -217,7 +217,11 @@ impl<'a> InternalTable<'a> {
 /// independent of other tables.
 fn catalog_key(table_name: &str) -> Result<(AccountId, Region, String), RouteError> {
     let region = table_name.parse().map_err(|_| RouteError::Unavailable)?;
-    Ok((AccountId::DEFAULT, region, format!("{MARK}{table_name}")))
+    Ok((
+        AccountId::DEFAULT,
+        region,
+        format!("{INTERNAL_PREFIX}{table_name}"),
+    ))
 }
 
 fn catalog_row(table_name: &str) -> Result<TableRow, RouteError> {

@@ -10,5 +10,5 @@ pub use queue::{Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, Rec
 pub use stream::{Stream, hash_of};
 pub(crate) use stream::{is_open, log_of};
 pub use table::Table;
-pub(crate) use table::{MARK, is_own};
+pub(crate) use table::{INTERNAL_PREFIX, is_internal};
 pub use topic::Topic;

@@ -4,7 +4,7 @@ use levada_engine::proto::TableRow;
 use levada_types::{AccountId, PartitionId, Region};
 
 /// First character of the name of an internal table.
-pub(crate) const MARK: char = ':';
+pub(crate) const INTERNAL_PREFIX: char = ':';
 
 /// An immutable version of a table.
 #[derive(Clone, Debug)]
@@ -34,6 +34,6 @@ impl Table {
 }
 
 /// Whether this is the name of an internal table.
-pub(crate) fn is_own(name: &str) -> bool {
-    name.starts_with(MARK)
+pub(crate) fn is_internal(name: &str) -> bool {
+    name.starts_with(INTERNAL_PREFIX)
 }

@@ -6,7 +6,7 @@ use levada_engine::proto::{StreamRow, TableRow};
 use levada_types::{AccountId, QueueId};
 
 use crate::broker::Broker;
-use crate::model::{Queue, Stream, Table, Topic, is_own};
+use crate::model::{Queue, Stream, Table, Topic, is_internal};
 
 impl Broker {
     /// All queues, including internal ones, except the delivery queues of subscriptions.
@@ -35,7 +35,7 @@ impl Broker {
     /// The user tables that match `is_selected`, which runs while the catalog is locked and must be quick.
     pub fn tables_where(&self, is_selected: &dyn Fn(&TableRow) -> bool) -> Vec<Table> {
         let rows: Vec<TableRow> = self.router.catalog().read(|catalog| {
-            let rows = catalog.tables().filter(|row| !is_own(&row.name));
+            let rows = catalog.tables().filter(|row| !is_internal(&row.name));
             rows.filter(|row| is_selected(row)).cloned().collect()
         });
         rows.into_iter().filter_map(Table::from_row).collect()

@@ -12,7 +12,7 @@ use levada_types::{AccountId, Region, boxed};
 
 use super::read;
 use crate::broker::Broker;
-use crate::model::{Table, is_own};
+use crate::model::{Table, is_internal};
 
 impl Broker {
     /// Finds a user table by name. On a miss, it catches up with the catalog's leader and tries again.
@@ -23,7 +23,7 @@ impl Broker {
         region: &Region,
         name: &str,
     ) -> Result<Option<Arc<Table>>, RouteError> {
-        if is_own(name) {
+        if is_internal(name) {
             return Ok(None);
         }
         self.find_any_table(account, region, name).await
@@ -68,7 +68,7 @@ impl Broker {
             let found = catalog.tables_after(&account.to_string(), region.as_str(), after, max);
             found.into_iter().cloned().collect()
         });
-        let seen = rows.into_iter().filter(|row| !is_own(&row.name));
+        let seen = rows.into_iter().filter(|row| !is_internal(&row.name));
         seen.filter_map(Table::from_row).collect()
     }
 
@@ -78,7 +78,7 @@ impl Broker {
         self.router.catalog().read(|catalog| {
             let rows = catalog
                 .tables()
-                .filter(|row| row.account == account && !is_own(&row.name));
+                .filter(|row| row.account == account && !is_internal(&row.name));
             let regions: BTreeSet<&str> = rows.map(|row| row.region.as_str()).collect();
             regions.into_iter().flat_map(str::parse).collect()
         })
@@ -89,7 +89,8 @@ impl Broker {
         self.router.catalog().read(|catalog| {
             let rows =
                 catalog.tables_after(&account.to_string(), region.as_str(), None, usize::MAX);
-            rows.len() >= count && rows.iter().filter(|row| !is_own(&row.name)).count() >= count
+            rows.len() >= count
+                && rows.iter().filter(|row| !is_internal(&row.name)).count() >= count
         })
     }
 

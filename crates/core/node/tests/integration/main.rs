@@ -2,7 +2,7 @@
 
 mod caches;
 mod cluster;
-mod shelf;
+mod shared_store;
 mod stream_queues;
 mod three_nodes;
 mod topics;

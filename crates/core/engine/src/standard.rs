@@ -9,14 +9,14 @@
 //! created that claim. This matches the recorded behavior of AWS.
 
 mod delayed;
+#[cfg(test)]
+mod harness;
 mod hidden;
 #[cfg(test)]
 mod invariants;
 mod ready;
 mod resolve;
 mod returned;
-#[cfg(test)]
-mod rig;
 mod rows;
 mod send_times;
 mod tenants;

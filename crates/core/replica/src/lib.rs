@@ -28,9 +28,9 @@ mod throttle;
 mod time;
 
 #[cfg(test)]
-mod led;
+mod follower_harness;
 #[cfg(test)]
-mod suite;
+mod storage_suite_harness;
 
 pub mod proto {
     //! The messages between replicas, generated from `proto/levada/v1/raft.proto`.

@@ -20,7 +20,7 @@ const PARTITIONS: u32 = 16;
 /// Entries that each partition of the throughput run has in flight.
 const IN_FLIGHT: usize = 256;
 /// How long to wait for an append.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() -> io::Result<()> {
     let dir = std::env::args()
@@ -129,7 +129,7 @@ fn one_partition(log: &LogStore, partition: PartitionId, entries: u64, payloads:
         let _open = give.send(());
     }
     for index in 1..=entries {
-        let _in_time = take.recv_timeout(PATIENCE);
+        let _in_time = take.recv_timeout(TIMEOUT);
         if index % 4_096 == 0 {
             log.purge_through(partition, index - 1_024);
         }
@@ -142,7 +142,7 @@ fn one_partition(log: &LogStore, partition: PartitionId, entries: u64, payloads:
         log.append(partition, vec![LogEntry { index, bytes }], done);
     }
     for _ in 0..IN_FLIGHT {
-        let _in_time = take.recv_timeout(PATIENCE);
+        let _in_time = take.recv_timeout(TIMEOUT);
     }
 }
 

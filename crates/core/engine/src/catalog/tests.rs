@@ -8,13 +8,13 @@ use crate::snapshot::Rows;
 
 /// A catalog, a clock, and the effects of the last command.
 #[derive(Default)]
-struct Bench {
+struct Harness {
     catalog: Catalog,
     at_ms: u64,
     effects: Effects,
 }
 
-impl Bench {
+impl Harness {
     fn apply(&mut self, kind: Kind) -> proto::catalog_outcome::Kind {
         self.effects = Effects::default();
         let at = Timestamp::from_millis(self.at_ms);
@@ -127,53 +127,53 @@ fn report(task: u64, partition: u32, moved: u64, finished: bool) -> proto::Updat
 
 #[test]
 fn create_queue_is_idempotent() {
-    let mut bench = Bench::default();
-    let row = bench.create("a", &[("DelaySeconds", "5")]).unwrap();
-    assert_eq!(bench.effects.catalog_queues, [QueueId(1)]);
+    let mut harness = Harness::default();
+    let row = harness.create("a", &[("DelaySeconds", "5")]).unwrap();
+    assert_eq!(harness.effects.catalog_queues, [QueueId(1)]);
     assert_eq!(
-        bench.create("a", &[("DelaySeconds", "5"), ("VisibilityTimeout", "30")]),
+        harness.create("a", &[("DelaySeconds", "5"), ("VisibilityTimeout", "30")]),
         Ok(row.clone())
     );
-    assert!(bench.effects.catalog_queues.is_empty(), "nothing changed");
-    assert_eq!(bench.create("a", &[]), Ok(row));
+    assert!(harness.effects.catalog_queues.is_empty(), "nothing changed");
+    assert_eq!(harness.create("a", &[]), Ok(row));
     assert_eq!(
-        bench.create("a", &[("DelaySeconds", "0")]),
+        harness.create("a", &[("DelaySeconds", "0")]),
         Err(CommandError::ExistsWithOtherAttributes)
     );
-    assert_eq!(bench.catalog.next_queue_id(), QueueId(2));
+    assert_eq!(harness.catalog.next_queue_id(), QueueId(2));
 }
 
 #[test]
 fn deleted_name_is_reserved_for_a_minute() {
-    let mut bench = Bench {
+    let mut harness = Harness {
         at_ms: 1_000,
         ..Default::default()
     };
-    bench.create("a", &[]).unwrap();
-    bench.delete(1);
+    harness.create("a", &[]).unwrap();
+    harness.delete(1);
     let name = ("000000000000", "us-east-1", "a");
     assert_eq!(
-        bench.catalog.deleted_at(name.0, name.1, name.2),
+        harness.catalog.deleted_at(name.0, name.1, name.2),
         Some(Timestamp::from_millis(1_000))
     );
-    assert_eq!(bench.catalog.queue_by_name(name.0, name.1, name.2), None);
-    bench.at_ms = 60_999;
-    assert_eq!(bench.create("a", &[]), Err(CommandError::DeletedRecently));
-    assert_eq!(bench.restored(), bench.catalog);
-    bench.at_ms = 61_000;
+    assert_eq!(harness.catalog.queue_by_name(name.0, name.1, name.2), None);
+    harness.at_ms = 60_999;
+    assert_eq!(harness.create("a", &[]), Err(CommandError::DeletedRecently));
+    assert_eq!(harness.restored(), harness.catalog);
+    harness.at_ms = 61_000;
     assert_eq!(
-        bench.create("a", &[]).unwrap().queue,
+        harness.create("a", &[]).unwrap().queue,
         2,
         "IDs are never reused"
     );
-    assert_eq!(bench.catalog.deleted_at(name.0, name.1, name.2), None);
+    assert_eq!(harness.catalog.deleted_at(name.0, name.1, name.2), None);
 }
 
 #[test]
 fn reuse_after_ms_shortens_the_name_reservation() {
-    let mut bench = Bench::default();
-    bench.create("a", &[]).unwrap();
-    bench.delete(1);
+    let mut harness = Harness::default();
+    harness.create("a", &[]).unwrap();
+    harness.delete(1);
     let again = proto::CreateQueue {
         account: "000000000000".into(),
         region: "us-east-1".into(),
@@ -181,40 +181,40 @@ fn reuse_after_ms_shortens_the_name_reservation() {
         reuse_after_ms: Some(0),
         ..Default::default()
     };
-    assert_eq!(bench.row(Kind::CreateQueue(again)).unwrap().queue, 2);
-    assert_eq!(bench.restored(), bench.catalog);
+    assert_eq!(harness.row(Kind::CreateQueue(again)).unwrap().queue, 2);
+    assert_eq!(harness.restored(), harness.catalog);
 }
 
 #[test]
 fn attributes_are_stored_verbatim_and_empty_value_removes_one() {
-    let mut bench = Bench::default();
-    bench.create("a", &[("Policy", "{ }")]).unwrap();
-    bench.at_ms = 9;
-    let row = bench
+    let mut harness = Harness::default();
+    harness.create("a", &[("Policy", "{ }")]).unwrap();
+    harness.at_ms = 9;
+    let row = harness
         .set(1, &[("VisibilityTimeout", "45"), ("Policy", "")], 1)
         .unwrap();
     assert_eq!(row.attributes, text(&[("VisibilityTimeout", "45")]));
     assert_eq!((row.version, row.modified_at, row.created_at), (2, 9, 0));
     assert_eq!(
-        bench.set(1, &[("DelaySeconds", "1")], 1),
+        harness.set(1, &[("DelaySeconds", "1")], 1),
         Err(CommandError::Changed)
     );
-    bench.at_ms = 10;
+    harness.at_ms = 10;
     assert_eq!(
-        bench.set(1, &[("VisibilityTimeout", "45"), ("FifoQueue", "true")], 0),
+        harness.set(1, &[("VisibilityTimeout", "45"), ("FifoQueue", "true")], 0),
         Ok(row)
     );
-    assert!(bench.effects.catalog_queues.is_empty(), "nothing changed");
-    assert_eq!(bench.set(7, &[], 0), Err(CommandError::NoSuchQueue));
+    assert!(harness.effects.catalog_queues.is_empty(), "nothing changed");
+    assert_eq!(harness.set(7, &[], 0), Err(CommandError::NoSuchQueue));
 }
 
 #[test]
 fn tagging_beyond_50_tags_is_rejected() {
-    let mut bench = Bench::default();
-    bench.create("a", &[]).unwrap();
+    let mut harness = Harness::default();
+    harness.create("a", &[]).unwrap();
     let tags = (0..50).map(|n| (format!("k{n}"), "v".into())).collect();
     assert_eq!(
-        bench
+        harness
             .row(Kind::TagQueue(proto::TagQueue { queue: 1, tags }))
             .unwrap()
             .tags
@@ -227,10 +227,10 @@ fn tagging_beyond_50_tags_is_rejected() {
             tags: text(&[(key, "w")]),
         })
     };
-    assert_eq!(bench.row(more("k50")), Err(CommandError::TooManyTags));
-    assert_eq!(bench.row(more("k7")).unwrap().tags["k7"], "w");
+    assert_eq!(harness.row(more("k50")), Err(CommandError::TooManyTags));
+    assert_eq!(harness.row(more("k7")).unwrap().tags["k7"], "w");
     let keys = vec!["k7".into(), "nothing".into()];
-    let row = bench
+    let row = harness
         .row(Kind::UntagQueue(proto::UntagQueue { queue: 1, keys }))
         .unwrap();
     assert_eq!((row.tags.len(), row.version), (49, 1));
@@ -238,29 +238,30 @@ fn tagging_beyond_50_tags_is_rejected() {
 
 #[test]
 fn second_purge_within_a_minute_is_rejected() {
-    let mut bench = Bench {
+    let mut harness = Harness {
         at_ms: 5,
         ..Default::default()
     };
-    bench.create("a", &[]).unwrap();
+    harness.create("a", &[]).unwrap();
     let purge = || Kind::RecordPurge(proto::RecordPurge { queue: 1 });
-    assert_eq!(bench.row(purge()).unwrap().purged_at, 5);
-    bench.at_ms = 60_004;
-    assert_eq!(bench.row(purge()), Err(CommandError::PurgeInProgress));
-    bench.at_ms = 60_005;
-    assert_eq!(bench.row(purge()).unwrap().purged_at, 60_005);
+    assert_eq!(harness.row(purge()).unwrap().purged_at, 5);
+    harness.at_ms = 60_004;
+    assert_eq!(harness.row(purge()), Err(CommandError::PurgeInProgress));
+    harness.at_ms = 60_005;
+    assert_eq!(harness.row(purge()).unwrap().purged_at, 60_005);
 }
 
 #[test]
 fn queues_are_listed_by_prefix_and_page() {
-    let mut bench = Bench::default();
+    let mut harness = Harness::default();
     for name in ["b", "ab", "aa", "ac"] {
-        bench.create(name, &[]).unwrap();
+        harness.create(name, &[]).unwrap();
     }
     let page = |prefix: &str, after: Option<&str>, max| -> Vec<String> {
-        let rows = bench
-            .catalog
-            .queues_by_prefix("000000000000", "us-east-1", prefix, after, max);
+        let rows =
+            harness
+                .catalog
+                .queues_by_prefix("000000000000", "us-east-1", prefix, after, max);
         rows.into_iter().map(|row| row.name.clone()).collect()
     };
     assert_eq!(page("", None, 10), ["aa", "ab", "ac", "b"]);
@@ -269,7 +270,7 @@ fn queues_are_listed_by_prefix_and_page() {
     assert_eq!(page("b", Some("a"), 2), ["b"]);
     assert!(page("", Some("b"), 2).is_empty());
     assert!(
-        bench
+        harness
             .catalog
             .queues_by_prefix("000000000001", "us-east-1", "", None, 9)
             .is_empty()
@@ -278,84 +279,87 @@ fn queues_are_listed_by_prefix_and_page() {
 
 #[test]
 fn dead_letter_sources_track_policy_changes_and_target_deletion() {
-    let mut bench = Bench::default();
+    let mut harness = Harness::default();
     let policy = |name: &str| {
         let arn = format!("arn:aws:sqs:us-east-1:000000000000:{name}");
         format!(r#"{{"deadLetterTargetArn":"{arn}","maxReceiveCount":3}}"#)
     };
-    bench.create("dead", &[]).unwrap();
-    bench
+    harness.create("dead", &[]).unwrap();
+    harness
         .create("a", &[("RedrivePolicy", &policy("dead"))])
         .unwrap();
-    bench
+    harness
         .create("b", &[("RedrivePolicy", &policy("other"))])
         .unwrap();
-    let sources = |bench: &Bench, id| -> Vec<u64> {
-        bench
+    let sources = |harness: &Harness, id| -> Vec<u64> {
+        harness
             .catalog
             .dead_letter_sources(QueueId(id))
             .iter()
             .map(|row| row.queue)
             .collect()
     };
-    assert_eq!(sources(&bench, 1), [2]);
-    bench
+    assert_eq!(sources(&harness, 1), [2]);
+    harness
         .set(3, &[("RedrivePolicy", &policy("dead"))], 0)
         .unwrap();
-    assert_eq!(sources(&bench, 1), [2, 3]);
-    bench.set(2, &[("RedrivePolicy", "")], 0).unwrap();
-    assert_eq!(sources(&bench, 1), [3]);
-    let version = bench.catalog.queue(QueueId(3)).unwrap().version;
-    bench.delete(1);
+    assert_eq!(sources(&harness, 1), [2, 3]);
+    harness.set(2, &[("RedrivePolicy", "")], 0).unwrap();
+    assert_eq!(sources(&harness, 1), [3]);
+    let version = harness.catalog.queue(QueueId(3)).unwrap().version;
+    harness.delete(1);
     assert_eq!(
-        bench.effects.catalog_queues,
+        harness.effects.catalog_queues,
         [QueueId(1), QueueId(3)],
         "the source queue changes too"
     );
     assert_eq!(
-        bench.catalog.queue(QueueId(3)).unwrap().version,
+        harness.catalog.queue(QueueId(3)).unwrap().version,
         version + 1
     );
-    assert_eq!(bench.restored(), bench.catalog);
+    assert_eq!(harness.restored(), harness.catalog);
 }
 
 #[test]
 fn a_move_task_ends_when_each_partition_has_finished() {
-    let mut bench = Bench::default();
-    bench.create("dead", &[]).unwrap();
-    assert_eq!(bench.start(9, 0), Err(CommandError::NoSuchQueue));
-    assert_eq!(bench.start(1, 9), Err(CommandError::NoSuchQueue));
-    let task = bench.start(1, 0).unwrap().task;
-    assert_eq!(bench.start(1, 0), Err(CommandError::TaskActive));
-    bench.update(report(task, 1, 5, false)).unwrap();
-    bench.update(report(task, 2, 4, true)).unwrap();
-    bench.update(report(task, 2, 4, true)).unwrap();
-    assert!(!bench.effects.catalog_other, "duplicate report");
-    bench.update(report(task, 77, 9, true)).unwrap();
-    assert_eq!(bench.catalog.running_move_tasks().len(), 1);
-    let row = bench.update(report(task, 1, 6, true)).unwrap();
+    let mut harness = Harness::default();
+    harness.create("dead", &[]).unwrap();
+    assert_eq!(harness.start(9, 0), Err(CommandError::NoSuchQueue));
+    assert_eq!(harness.start(1, 9), Err(CommandError::NoSuchQueue));
+    let task = harness.start(1, 0).unwrap().task;
+    assert_eq!(harness.start(1, 0), Err(CommandError::TaskActive));
+    harness.update(report(task, 1, 5, false)).unwrap();
+    harness.update(report(task, 2, 4, true)).unwrap();
+    harness.update(report(task, 2, 4, true)).unwrap();
+    assert!(!harness.effects.catalog_other, "duplicate report");
+    harness.update(report(task, 77, 9, true)).unwrap();
+    assert_eq!(harness.catalog.running_move_tasks().len(), 1);
+    let row = harness.update(report(task, 1, 6, true)).unwrap();
     assert_eq!((row.status(), row.moved), (Status::Completed, 10));
-    assert!(bench.catalog.running_move_tasks().is_empty());
-    assert_eq!(bench.restored(), bench.catalog);
+    assert!(harness.catalog.running_move_tasks().is_empty());
+    assert_eq!(harness.restored(), harness.catalog);
 }
 
 #[test]
 fn a_cancelled_task_waits_for_its_runners() {
-    let mut bench = Bench::default();
-    bench.create("dead", &[]).unwrap();
-    let task = bench.start(1, 0).unwrap().task;
+    let mut harness = Harness::default();
+    harness.create("dead", &[]).unwrap();
+    let task = harness.start(1, 0).unwrap().task;
     let cancel = || proto::UpdateMoveTask {
         task,
         cancel: true,
         ..Default::default()
     };
-    assert_eq!(bench.update(cancel()).unwrap().status(), Status::Cancelling);
-    assert_eq!(bench.update(cancel()), Err(CommandError::TaskNotRunning));
-    bench.update(report(task, 1, 1, true)).unwrap();
-    let row = bench.update(report(task, 2, 1, true)).unwrap();
+    assert_eq!(
+        harness.update(cancel()).unwrap().status(),
+        Status::Cancelling
+    );
+    assert_eq!(harness.update(cancel()), Err(CommandError::TaskNotRunning));
+    harness.update(report(task, 1, 1, true)).unwrap();
+    let row = harness.update(report(task, 2, 1, true)).unwrap();
     assert_eq!((row.status(), row.moved), (Status::Cancelled, 2));
     assert_eq!(
-        bench.update(proto::UpdateMoveTask {
+        harness.update(proto::UpdateMoveTask {
             task: 9,
             ..cancel()
         }),
@@ -365,44 +369,44 @@ fn a_cancelled_task_waits_for_its_runners() {
 
 #[test]
 fn move_task_fails_if_destination_is_deleted_and_is_removed_with_source() {
-    let mut bench = Bench::default();
+    let mut harness = Harness::default();
     for name in ["dead", "to"] {
-        bench.create(name, &[]).unwrap();
+        harness.create(name, &[]).unwrap();
     }
-    let task = bench.start(1, 2).unwrap().task;
-    bench.delete(2);
-    let row = bench.catalog.move_task(task).unwrap();
+    let task = harness.start(1, 2).unwrap().task;
+    harness.delete(2);
+    let row = harness.catalog.move_task(task).unwrap();
     assert_eq!(
         (row.status(), &*row.failure_reason),
         (Status::Failed, move_tasks::DESTINATION_GONE)
     );
-    bench.delete(1);
-    assert_eq!(bench.catalog.move_task(task), None);
-    assert_eq!(bench.restored(), bench.catalog);
+    harness.delete(1);
+    assert_eq!(harness.catalog.move_task(task), None);
+    assert_eq!(harness.restored(), harness.catalog);
 }
 
 #[test]
 fn last_ten_move_tasks_are_retained_newest_first() {
-    let mut bench = Bench::default();
-    bench.create("dead", &[]).unwrap();
+    let mut harness = Harness::default();
+    harness.create("dead", &[]).unwrap();
     for _ in 0..12 {
-        let task = bench.start(1, 0).unwrap().task;
-        bench.update(report(task, 1, 0, true)).unwrap();
-        bench.update(report(task, 2, 0, true)).unwrap();
+        let task = harness.start(1, 0).unwrap().task;
+        harness.update(report(task, 1, 0, true)).unwrap();
+        harness.update(report(task, 2, 0, true)).unwrap();
     }
-    let stored: Vec<u64> = bench
+    let stored: Vec<u64> = harness
         .catalog
         .move_tasks(QueueId(1))
         .iter()
         .map(|row| row.task)
         .collect();
     assert_eq!(stored, [12, 11, 10, 9, 8, 7, 6, 5, 4, 3]);
-    assert_eq!(bench.catalog.move_task(2), None);
+    assert_eq!(harness.catalog.move_task(2), None);
 }
 
 #[test]
 fn member_can_be_added_and_removed() {
-    let mut bench = Bench::default();
+    let mut harness = Harness::default();
     let member = proto::MemberRow {
         node: 5,
         peer_address: "a:1".into(),
@@ -414,19 +418,19 @@ fn member_can_be_added_and_removed() {
             member: Some(member.clone()),
         })
     };
-    bench.apply(set());
-    assert!(bench.effects.catalog_other);
-    bench.apply(set());
-    assert!(!bench.effects.catalog_other, "nothing changed");
-    assert_eq!(bench.catalog.members().collect::<Vec<_>>(), [&member]);
-    assert_eq!(bench.restored(), bench.catalog);
-    bench.apply(Kind::RemoveMember(proto::RemoveMember { node: 5 }));
-    assert_eq!(bench.catalog.member(NodeId(5)), None);
+    harness.apply(set());
+    assert!(harness.effects.catalog_other);
+    harness.apply(set());
+    assert!(!harness.effects.catalog_other, "nothing changed");
+    assert_eq!(harness.catalog.members().collect::<Vec<_>>(), [&member]);
+    assert_eq!(harness.restored(), harness.catalog);
+    harness.apply(Kind::RemoveMember(proto::RemoveMember { node: 5 }));
+    assert_eq!(harness.catalog.member(NodeId(5)), None);
 }
 
 #[test]
 fn account_queue_count_spans_regions() {
-    let mut bench = Bench::default();
+    let mut harness = Harness::default();
     for (account, region) in [("1", "a"), ("1", "b"), ("10", "a"), ("0", "a"), ("2", "a")] {
         let command = proto::CreateQueue {
             account: account.into(),
@@ -434,8 +438,8 @@ fn account_queue_count_spans_regions() {
             name: "q".into(),
             ..Default::default()
         };
-        bench.row(Kind::CreateQueue(command)).unwrap();
+        harness.row(Kind::CreateQueue(command)).unwrap();
     }
-    let has = |count| bench.catalog.has_queues("1", count);
+    let has = |count| harness.catalog.has_queues("1", count);
     assert_eq!([has(2), has(3), has(6)], [true, false, false]);
 }

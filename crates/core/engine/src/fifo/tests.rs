@@ -11,28 +11,28 @@ use crate::{Effects, Partition, QueueView};
 const QUEUE: u64 = 7;
 
 /// A partition with one FIFO queue, and a clock.
-struct Bench {
+struct Harness {
     partition: Partition,
     at_ms: u64,
     sent: u8,
     woken: u32,
 }
 
-impl Bench {
+impl Harness {
     fn new() -> Self {
         Self::with(|_| {})
     }
 
     fn with(change: impl FnOnce(&mut QueueConfig)) -> Self {
         let partition = Partition::new(PartitionId(1));
-        let mut bench = Self {
+        let mut harness = Self {
             partition,
             at_ms: 1_000,
             sent: 0,
             woken: 0,
         };
-        bench.configure(1, change);
-        bench
+        harness.configure(1, change);
+        harness
     }
 
     fn configure(&mut self, version: u64, change: impl FnOnce(&mut QueueConfig)) {
@@ -168,48 +168,48 @@ impl Bench {
 
 #[test]
 fn one_group_is_exhausted_before_the_next() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for group in ["a", "b", "a", "b", "a"] {
-        bench.send(group);
+        harness.send(group);
     }
-    assert_eq!(bench.receive(4), [1, 3, 5, 2]);
-    assert_eq!(bench.receive(4), [0; 0], "both groups are in flight");
-    assert_eq!(bench.counts(), (1, 4, 0));
+    assert_eq!(harness.receive(4), [1, 3, 5, 2]);
+    assert_eq!(harness.receive(4), [0; 0], "both groups are in flight");
+    assert_eq!(harness.counts(), (1, 4, 0));
 }
 
 #[test]
 fn send_to_group_with_in_flight_message_is_blocked() {
-    let mut bench = Bench::new();
-    bench.send("a");
-    assert_eq!(bench.woken, 1);
-    assert_eq!(bench.receive(10), [1]);
-    bench.send("a");
-    assert_eq!(bench.woken, 0, "the group is blocked");
-    assert!(!bench.view().claimable_now());
-    assert_eq!(bench.delete(1, 1), DeleteResult::Deleted);
-    assert_eq!(bench.woken, 1, "the group is free");
-    assert_eq!(bench.receive(10), [2]);
+    let mut harness = Harness::new();
+    harness.send("a");
+    assert_eq!(harness.woken, 1);
+    assert_eq!(harness.receive(10), [1]);
+    harness.send("a");
+    assert_eq!(harness.woken, 0, "the group is blocked");
+    assert!(!harness.view().claimable_now());
+    assert_eq!(harness.delete(1, 1), DeleteResult::Deleted);
+    assert_eq!(harness.woken, 1, "the group is free");
+    assert_eq!(harness.receive(10), [2]);
 }
 
 #[test]
 fn extended_claim_blocks_later_messages_of_its_group() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for _ in 0..4 {
-        bench.send("a");
+        harness.send("a");
     }
-    assert_eq!(bench.receive(3), [1, 2, 3]);
-    bench.at_ms = 20_000;
-    assert_eq!(bench.change(2, 1, 60_000), VisibilityResult::Changed);
-    bench.tick(31_000);
-    assert_eq!(bench.counts(), (3, 1, 0));
-    assert_eq!(bench.woken, 1, "3 waits for 2");
-    assert_eq!(bench.receive(10), [1]);
-    bench.at_ms = 40_000;
-    assert_eq!(bench.delete(2, 1), DeleteResult::Deleted);
-    assert_eq!(bench.receive(10), [0; 0], "1 is in flight");
-    assert_eq!(bench.delete(1, 2), DeleteResult::Deleted);
-    assert_eq!(bench.woken, 2);
-    let claims = bench.claim(10, b"");
+    assert_eq!(harness.receive(3), [1, 2, 3]);
+    harness.at_ms = 20_000;
+    assert_eq!(harness.change(2, 1, 60_000), VisibilityResult::Changed);
+    harness.tick(31_000);
+    assert_eq!(harness.counts(), (3, 1, 0));
+    assert_eq!(harness.woken, 1, "3 waits for 2");
+    assert_eq!(harness.receive(10), [1]);
+    harness.at_ms = 40_000;
+    assert_eq!(harness.delete(2, 1), DeleteResult::Deleted);
+    assert_eq!(harness.receive(10), [0; 0], "1 is in flight");
+    assert_eq!(harness.delete(1, 2), DeleteResult::Deleted);
+    assert_eq!(harness.woken, 2);
+    let claims = harness.claim(10, b"");
     let seen: Vec<_> = claims
         .iter()
         .map(|c| (c.position, c.receive_count, c.first_received_at))
@@ -219,60 +219,60 @@ fn extended_claim_blocks_later_messages_of_its_group() {
 
 #[test]
 fn returned_head_of_batch_is_redelivered_alone() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for group in ["a", "a", "a", "b"] {
-        bench.send(group);
+        harness.send(group);
     }
-    assert_eq!(bench.receive(2), [1, 2]);
-    assert_eq!(bench.change(1, 1, 0), VisibilityResult::Changed);
-    assert_eq!(bench.woken, 1);
-    assert_eq!(bench.receive(10), [1, 4], "3 waits for 2");
-    assert_eq!(bench.change(2, 1, 0), VisibilityResult::Changed);
-    assert_eq!(bench.receive(10), [0; 0], "2 waits for 1");
+    assert_eq!(harness.receive(2), [1, 2]);
+    assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
+    assert_eq!(harness.woken, 1);
+    assert_eq!(harness.receive(10), [1, 4], "3 waits for 2");
+    assert_eq!(harness.change(2, 1, 0), VisibilityResult::Changed);
+    assert_eq!(harness.receive(10), [0; 0], "2 waits for 1");
 }
 
 #[test]
 fn zero_visibility_returns_message_to_its_position() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for group in ["a", "a", "b"] {
-        bench.send(group);
+        harness.send(group);
     }
-    assert_eq!(bench.receive(1), [1]);
-    assert_eq!(bench.change(1, 1, 0), VisibilityResult::Changed);
-    assert_eq!(bench.woken, 2);
-    assert_eq!(bench.receive(10), [1, 2, 3]);
+    assert_eq!(harness.receive(1), [1]);
+    assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
+    assert_eq!(harness.woken, 2);
+    assert_eq!(harness.receive(10), [1, 2, 3]);
 }
 
 #[test]
 fn stale_receipt_cannot_delete_or_change_a_message() {
-    let mut bench = Bench::new();
-    bench.send("a");
-    bench.receive(1);
-    bench.tick(31_000);
-    assert_eq!(bench.delete(1, 1), DeleteResult::Expired, "visible again");
-    assert_eq!(bench.change(1, 1, 5_000), VisibilityResult::NotInFlight);
-    bench.receive(1);
-    assert_eq!(bench.delete(1, 1), DeleteResult::Expired, "claimed again");
-    assert_eq!(bench.change(1, 1, 5_000), VisibilityResult::NotInFlight);
-    assert_eq!(bench.delete(1, 2), DeleteResult::Deleted);
+    let mut harness = Harness::new();
+    harness.send("a");
+    harness.receive(1);
+    harness.tick(31_000);
+    assert_eq!(harness.delete(1, 1), DeleteResult::Expired, "visible again");
+    assert_eq!(harness.change(1, 1, 5_000), VisibilityResult::NotInFlight);
+    harness.receive(1);
+    assert_eq!(harness.delete(1, 1), DeleteResult::Expired, "claimed again");
+    assert_eq!(harness.change(1, 1, 5_000), VisibilityResult::NotInFlight);
+    assert_eq!(harness.delete(1, 2), DeleteResult::Deleted);
     assert_eq!(
-        bench.delete(1, 2),
+        harness.delete(1, 2),
         DeleteResult::Deleted,
         "deleting twice succeeds"
     );
-    assert_eq!(bench.change(1, 2, 5_000), VisibilityResult::Gone);
+    assert_eq!(harness.change(1, 2, 5_000), VisibilityResult::Gone);
 }
 
 #[test]
 fn twelve_hour_limit_counts_from_the_receive() {
-    let mut bench = Bench::new();
-    bench.send("a");
-    bench.receive(1);
-    bench.at_ms += 10_000;
-    assert_eq!(bench.change(1, 1, 43_190_001), VisibilityResult::TooLong);
-    assert_eq!(bench.change(1, 1, 43_190_000), VisibilityResult::Changed);
+    let mut harness = Harness::new();
+    harness.send("a");
+    harness.receive(1);
+    harness.at_ms += 10_000;
+    assert_eq!(harness.change(1, 1, 43_190_001), VisibilityResult::TooLong);
+    assert_eq!(harness.change(1, 1, 43_190_000), VisibilityResult::Changed);
     assert_eq!(
-        bench.partition.next_due(),
+        harness.partition.next_due(),
         Some(Timestamp::from_millis(301_000)),
         "deduplication expiry"
     );
@@ -280,12 +280,12 @@ fn twelve_hour_limit_counts_from_the_receive() {
 
 #[test]
 fn duplicate_send_returns_the_original_message() {
-    let mut bench = Bench::new();
-    let first = bench.send_as("a", [5; 16]);
-    bench.receive(1);
-    bench.delete(1, 1);
-    bench.at_ms = 300_999;
-    let again = bench.send_as("b", [5; 16]);
+    let mut harness = Harness::new();
+    let first = harness.send_as("a", [5; 16]);
+    harness.receive(1);
+    harness.delete(1, 1);
+    harness.at_ms = 300_999;
+    let again = harness.send_as("b", [5; 16]);
     assert!(
         again.duplicate,
         "also after the delete, also in another group"
@@ -294,56 +294,56 @@ fn duplicate_send_returns_the_original_message() {
         (again.position, &again.message_id),
         (first.position, &first.message_id)
     );
-    assert_eq!(bench.counts(), (0, 0, 0));
-    bench.at_ms = 301_000;
+    assert_eq!(harness.counts(), (0, 0, 0));
+    harness.at_ms = 301_000;
     assert!(
-        !bench.send_as("a", [5; 16]).duplicate,
+        !harness.send_as("a", [5; 16]).duplicate,
         "five minutes from the first send"
     );
 }
 
 #[test]
 fn group_scope_deduplicates_per_group() {
-    let mut bench = Bench::with(|config| config.deduplicate_by_group = true);
-    bench.send_as("a", [5; 16]);
-    assert!(!bench.send_as("b", [5; 16]).duplicate);
-    assert!(bench.send_as("a", [5; 16]).duplicate);
+    let mut harness = Harness::with(|config| config.deduplicate_by_group = true);
+    harness.send_as("a", [5; 16]);
+    assert!(!harness.send_as("b", [5; 16]).duplicate);
+    assert!(harness.send_as("a", [5; 16]).duplicate);
 }
 
 #[test]
 fn purge_clears_deduplication_ids() {
-    let mut bench = Bench::with(|config| config.delay_ms = 10_000);
-    bench.send_as("a", [5; 16]);
-    bench.tick(11_000);
-    bench.receive(1);
-    bench.send_as("a", [6; 16]);
-    bench.apply(command::Kind::Purge(proto::Purge { queue: QUEUE }));
-    assert_eq!(bench.counts(), (0, 0, 0));
-    assert_eq!(bench.delete(1, 1), DeleteResult::Deleted);
-    assert!(!bench.send_as("a", [5; 16]).duplicate);
-    bench.send("a");
-    assert_eq!(bench.counts(), (0, 0, 2));
+    let mut harness = Harness::with(|config| config.delay_ms = 10_000);
+    harness.send_as("a", [5; 16]);
+    harness.tick(11_000);
+    harness.receive(1);
+    harness.send_as("a", [6; 16]);
+    harness.apply(command::Kind::Purge(proto::Purge { queue: QUEUE }));
+    assert_eq!(harness.counts(), (0, 0, 0));
+    assert_eq!(harness.delete(1, 1), DeleteResult::Deleted);
+    assert!(!harness.send_as("a", [5; 16]).duplicate);
+    harness.send("a");
+    assert_eq!(harness.counts(), (0, 0, 2));
 }
 
 #[test]
 fn retried_attempt_returns_the_same_receipts() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for group in ["a", "a", "b"] {
-        bench.send(group);
+        harness.send(group);
     }
     let attempt = [8; 16];
-    let first = bench.claim(2, &attempt);
-    bench.at_ms = 21_000;
-    assert_eq!(bench.claim(10, &attempt), first);
-    bench.tick(50_999);
+    let first = harness.claim(2, &attempt);
+    harness.at_ms = 21_000;
+    assert_eq!(harness.claim(10, &attempt), first);
+    harness.tick(50_999);
     assert_eq!(
-        bench.counts(),
+        harness.counts(),
         (1, 2, 0),
         "the visibility timeout restarted"
     );
-    assert_eq!(bench.claim(10, &attempt), first);
-    bench.change(1, 1, 30_000);
-    let other = bench.claim(10, &attempt);
+    assert_eq!(harness.claim(10, &attempt), first);
+    harness.change(1, 1, 30_000);
+    let other = harness.claim(10, &attempt);
     assert_eq!(
         other.iter().map(|c| c.position).collect::<Vec<_>>(),
         [3],
@@ -354,19 +354,19 @@ fn retried_attempt_returns_the_same_receipts() {
 #[test]
 fn attempt_is_invalidated_by_delete_release_or_five_minutes() {
     let attempt = [8; 16];
-    let mut bench = Bench::with(|config| config.visibility_timeout_ms = 43_200_000);
-    bench.send("a");
-    bench.send("a");
-    bench.claim(2, &attempt);
-    bench.delete(2, 1);
-    assert_eq!(bench.claim(2, &attempt), []);
-    bench.change(1, 1, 0);
-    assert_eq!(bench.claim(2, &attempt)[0].receive_count, 2);
-    bench.at_ms += 299_999;
-    assert_eq!(bench.claim(2, &attempt)[0].receive_count, 2);
-    bench.at_ms += 1;
+    let mut harness = Harness::with(|config| config.visibility_timeout_ms = 43_200_000);
+    harness.send("a");
+    harness.send("a");
+    harness.claim(2, &attempt);
+    harness.delete(2, 1);
+    assert_eq!(harness.claim(2, &attempt), []);
+    harness.change(1, 1, 0);
+    assert_eq!(harness.claim(2, &attempt)[0].receive_count, 2);
+    harness.at_ms += 299_999;
+    assert_eq!(harness.claim(2, &attempt)[0].receive_count, 2);
+    harness.at_ms += 1;
     assert_eq!(
-        bench.claim(2, &attempt),
+        harness.claim(2, &attempt),
         [],
         "a new receive, and nothing is free"
     );
@@ -374,55 +374,55 @@ fn attempt_is_invalidated_by_delete_release_or_five_minutes() {
 
 #[test]
 fn delayed_head_blocks_only_its_group() {
-    let mut bench = Bench::with(|config| config.delay_ms = 5_000);
-    bench.send("a");
-    bench.at_ms = 3_000;
-    bench.send("b");
-    bench.send("a");
-    assert_eq!((bench.woken, bench.counts()), (0, (0, 0, 3)));
+    let mut harness = Harness::with(|config| config.delay_ms = 5_000);
+    harness.send("a");
+    harness.at_ms = 3_000;
+    harness.send("b");
+    harness.send("a");
+    assert_eq!((harness.woken, harness.counts()), (0, (0, 0, 3)));
     assert_eq!(
-        bench.partition.next_due(),
+        harness.partition.next_due(),
         Some(Timestamp::from_millis(6_000))
     );
-    bench.tick(6_000);
-    assert_eq!((bench.woken, bench.counts()), (1, (1, 0, 2)));
-    assert_eq!(bench.receive(10), [1]);
-    bench.tick(8_000);
-    assert_eq!(bench.woken, 1, "b's; a is in flight");
-    assert_eq!(bench.receive(10), [2]);
-    bench.delete(1, 1);
-    assert_eq!(bench.receive(10), [3]);
+    harness.tick(6_000);
+    assert_eq!((harness.woken, harness.counts()), (1, (1, 0, 2)));
+    assert_eq!(harness.receive(10), [1]);
+    harness.tick(8_000);
+    assert_eq!(harness.woken, 1, "b's; a is in flight");
+    assert_eq!(harness.receive(10), [2]);
+    harness.delete(1, 1);
+    assert_eq!(harness.receive(10), [3]);
 }
 
 #[test]
 fn new_delay_applies_to_waiting_messages() {
-    let mut bench = Bench::new();
-    bench.send("a");
-    bench.configure(2, |config| config.delay_ms = 60_000);
-    assert_eq!(bench.counts(), (0, 0, 1));
-    bench.configure(3, |config| config.delay_ms = 0);
-    assert_eq!((bench.woken > 0, bench.counts()), (true, (1, 0, 0)));
+    let mut harness = Harness::new();
+    harness.send("a");
+    harness.configure(2, |config| config.delay_ms = 60_000);
+    assert_eq!(harness.counts(), (0, 0, 1));
+    harness.configure(3, |config| config.delay_ms = 0);
+    assert_eq!((harness.woken > 0, harness.counts()), (true, (1, 0, 0)));
 }
 
 #[test]
 fn receive_at_in_flight_limit_returns_nothing() {
-    let mut bench = Bench::with(|config| config.in_flight_max = 2);
+    let mut harness = Harness::with(|config| config.in_flight_max = 2);
     for group in ["a", "b", "c"] {
-        bench.send(group);
+        harness.send(group);
     }
-    assert_eq!(bench.receive(10), [1, 2]);
-    assert_eq!(bench.receive(10), [0; 0]);
-    bench.delete(1, 1);
-    assert_eq!(bench.woken, 1, "c fits within the limit");
-    assert_eq!(bench.receive(10), [3]);
-    bench.send("d");
-    bench.send("b");
-    bench.change(2, 1, 0);
-    assert_eq!(bench.woken, 2, "b's own");
-    bench.receive(1);
-    bench.change(3, 1, 43_000);
-    bench.delete(2, 2);
-    assert_eq!(bench.woken, 1, "b's next");
+    assert_eq!(harness.receive(10), [1, 2]);
+    assert_eq!(harness.receive(10), [0; 0]);
+    harness.delete(1, 1);
+    assert_eq!(harness.woken, 1, "c fits within the limit");
+    assert_eq!(harness.receive(10), [3]);
+    harness.send("d");
+    harness.send("b");
+    harness.change(2, 1, 0);
+    assert_eq!(harness.woken, 2, "b's own");
+    harness.receive(1);
+    harness.change(3, 1, 43_000);
+    harness.delete(2, 2);
+    assert_eq!(harness.woken, 1, "b's next");
 }
 
 #[test]
@@ -432,48 +432,48 @@ fn dead_lettering_unblocks_the_next_message() {
         target_queue: 8,
         target_partitions: vec![4],
     };
-    let mut bench = Bench::with(|config| config.redrive = Some(redrive));
-    bench.send("a");
-    bench.send("a");
-    bench.receive(1);
-    bench.change(1, 1, 0);
-    assert_eq!(bench.receive(1), [2]);
-    assert_eq!(bench.counts(), (0, 1, 0));
-    let outbox = bench.partition.outbox(PartitionId(4), 10);
+    let mut harness = Harness::with(|config| config.redrive = Some(redrive));
+    harness.send("a");
+    harness.send("a");
+    harness.receive(1);
+    harness.change(1, 1, 0);
+    assert_eq!(harness.receive(1), [2]);
+    assert_eq!(harness.counts(), (0, 1, 0));
+    let outbox = harness.partition.outbox(PartitionId(4), 10);
     assert_eq!((outbox.len(), outbox[0].position), (1, 1));
-    assert_eq!(bench.delete(1, 1), DeleteResult::Deleted);
+    assert_eq!(harness.delete(1, 1), DeleteResult::Deleted);
     assert!(
-        bench.partition.locate(QueueId(QUEUE), 1).is_some(),
+        harness.partition.locate(QueueId(QUEUE), 1).is_some(),
         "the outbox holds it"
     );
 }
 
 #[test]
 fn retention_expires_waiting_and_in_flight_messages() {
-    let mut bench = Bench::with(|config| {
+    let mut harness = Harness::with(|config| {
         config.retention_ms = 60_000;
         config.visibility_timeout_ms = 600_000;
     });
     for group in ["a", "a", "b"] {
-        bench.send(group);
+        harness.send(group);
     }
-    assert_eq!(bench.receive(1), [1]);
-    bench.at_ms = 30_000;
-    bench.send("a");
-    bench.tick(62_001);
-    assert_eq!((bench.woken, bench.counts()), (1, (1, 0, 0)));
-    assert_eq!(bench.change(1, 1, 5), VisibilityResult::Gone);
-    assert_eq!(bench.receive(10), [4]);
+    assert_eq!(harness.receive(1), [1]);
+    harness.at_ms = 30_000;
+    harness.send("a");
+    harness.tick(62_001);
+    assert_eq!((harness.woken, harness.counts()), (1, (1, 0, 0)));
+    assert_eq!(harness.change(1, 1, 5), VisibilityResult::Gone);
+    assert_eq!(harness.receive(10), [4]);
 }
 
 #[test]
 fn move_preserves_group_order() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for group in ["a", "b", "a", "b"] {
-        bench.send(group);
+        harness.send(group);
     }
     let queue = QueueId(QUEUE);
-    assert_eq!(bench.partition.peek_ready(queue, 3), [1, 3, 2]);
+    assert_eq!(harness.partition.peek_ready(queue, 3), [1, 3, 2]);
     let moves = [3, 1, 3].map(|position| proto::Move {
         position,
         to_queue: 9,
@@ -483,25 +483,25 @@ fn move_preserves_group_order() {
         queue: QUEUE,
         moves: moves.to_vec(),
     };
-    let outcome = bench.apply(command::Kind::MoveOut(command));
+    let outcome = harness.apply(command::Kind::MoveOut(command));
     assert_eq!(
         outcome,
         outcome::Kind::MoveOut(proto::MoveOutOutcome { moved: 2 })
     );
-    let outbox = bench.partition.outbox(PartitionId(0), 10);
+    let outbox = harness.partition.outbox(PartitionId(0), 10);
     assert_eq!(
         outbox.iter().map(|item| item.position).collect::<Vec<_>>(),
         [1, 3]
     );
-    assert_eq!(bench.partition.peek_ready(queue, 9), [2, 4]);
+    assert_eq!(harness.partition.peek_ready(queue, 9), [2, 4]);
 }
 
 #[test]
 fn moving_a_claimed_message_unblocks_its_group() {
-    let mut bench = Bench::new();
-    bench.send("a");
-    bench.send("a");
-    assert_eq!(bench.receive(1), [1]);
+    let mut harness = Harness::new();
+    harness.send("a");
+    harness.send("a");
+    assert_eq!(harness.receive(1), [1]);
     for (generation, moved, claimable) in [(2, 0, 0), (1, 1, 1), (1, 0, 1)] {
         let claimed = proto::Move {
             position: 1,
@@ -513,51 +513,51 @@ fn moving_a_claimed_message_unblocks_its_group() {
             queue: QUEUE,
             moves: vec![claimed],
         };
-        let outcome = bench.apply(command::Kind::MoveOut(command));
+        let outcome = harness.apply(command::Kind::MoveOut(command));
         assert_eq!(
             outcome,
             outcome::Kind::MoveOut(proto::MoveOutOutcome { moved })
         );
         assert_eq!(
-            bench.partition.peek_ready(QueueId(QUEUE), 9).len(),
+            harness.partition.peek_ready(QueueId(QUEUE), 9).len(),
             claimable
         );
     }
-    assert_eq!(bench.receive(1), [2]);
+    assert_eq!(harness.receive(1), [2]);
 }
 
 #[test]
 fn waiting_lists_blocked_and_free_messages_by_position() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for group in ["a", "b", "a", "c", "b"] {
-        bench.send(group);
+        harness.send(group);
     }
-    assert_eq!(bench.receive(1), [1]);
+    assert_eq!(harness.receive(1), [1]);
     let queue = QueueId(QUEUE);
-    let waiting = |bench: &Bench, from, max| -> Vec<(u64, u32)> {
-        let found = bench.partition.waiting(queue, from, max).into_iter();
+    let waiting = |harness: &Harness, from, max| -> Vec<(u64, u32)> {
+        let found = harness.partition.waiting(queue, from, max).into_iter();
         found.map(|w| (w.position, w.receive_count)).collect()
     };
-    assert_eq!(waiting(&bench, 1, 9), [(2, 0), (3, 0), (4, 0), (5, 0)]);
-    assert_eq!(waiting(&bench, 3, 2), [(3, 0), (4, 0)]);
-    assert!(waiting(&bench, 1, 0).is_empty());
-    bench.change(1, 1, 0);
-    assert_eq!(waiting(&bench, 0, 3), [(1, 1), (2, 0), (3, 0)]);
+    assert_eq!(waiting(&harness, 1, 9), [(2, 0), (3, 0), (4, 0), (5, 0)]);
+    assert_eq!(waiting(&harness, 3, 2), [(3, 0), (4, 0)]);
+    assert!(waiting(&harness, 1, 0).is_empty());
+    harness.change(1, 1, 0);
+    assert_eq!(waiting(&harness, 0, 3), [(1, 1), (2, 0), (3, 0)]);
     // A new delay also applies to messages that were just sent.
-    bench.configure(2, |config| config.delay_ms = 5_000);
-    assert!(waiting(&bench, 0, 9).is_empty());
-    assert_eq!(bench.counts(), (0, 0, 5));
-    bench.tick(20_000);
-    assert_eq!(waiting(&bench, 5, 9), [(5, 0)]);
+    harness.configure(2, |config| config.delay_ms = 5_000);
+    assert!(waiting(&harness, 0, 9).is_empty());
+    assert_eq!(harness.counts(), (0, 0, 5));
+    harness.tick(20_000);
+    assert_eq!(waiting(&harness, 5, 9), [(5, 0)]);
 }
 
 #[test]
 fn only_ready_messages_are_removed_from_a_blocked_group() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for _ in 0..5 {
-        bench.send("a");
+        harness.send("a");
     }
-    assert_eq!(bench.receive(1), [1]);
+    assert_eq!(harness.receive(1), [1]);
     let requested = [
         (1, "a", 0),
         (4, "a", 9),
@@ -571,7 +571,7 @@ fn only_ready_messages_are_removed_from_a_blocked_group() {
         to_queue,
         ..Default::default()
     });
-    let outcome = bench.apply(command::Kind::RemoveMessages(proto::RemoveMessages {
+    let outcome = harness.apply(command::Kind::RemoveMessages(proto::RemoveMessages {
         queue: QUEUE,
         removals: removals.to_vec(),
     }));
@@ -579,8 +579,8 @@ fn only_ready_messages_are_removed_from_a_blocked_group() {
         outcome,
         outcome::Kind::MoveOut(proto::MoveOutOutcome { moved: 2 })
     );
-    let outbox = bench.partition.outbox(PartitionId(0), 10);
+    let outbox = harness.partition.outbox(PartitionId(0), 10);
     assert_eq!(Vec::from_iter(outbox.iter().map(|item| item.position)), [4]);
-    bench.tick(40_000);
-    assert_eq!(bench.receive(10), [1, 3, 5]);
+    harness.tick(40_000);
+    assert_eq!(harness.receive(10), [1, 3, 5]);
 }

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::StandardQueue;
-use super::rig::{DLQ, HOME, Q, Rig, config, message};
+use super::harness::{DLQ, Harness, PARTITION, Q, config, message};
 use super::tenants::{TenantQueues, UNGROUPED};
 use crate::log::Log;
 use crate::partition::tests::standard_queue;
@@ -67,7 +67,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-impl Rig {
+impl Harness {
     fn step(&mut self, step: Step) {
         match step {
             Step::Send {
@@ -98,7 +98,7 @@ impl Rig {
                 let to = Move {
                     position,
                     to_queue: DLQ.0,
-                    to_partition: HOME.0,
+                    to_partition: PARTITION.0,
                     new_message_id: bytes::Bytes::new(),
                     generation,
                 };
@@ -112,7 +112,7 @@ impl Rig {
                     position,
                     group: group.into(),
                     to_queue,
-                    to_partition: HOME.0,
+                    to_partition: PARTITION.0,
                     ..Removal::default()
                 });
                 self.run(command::Kind::RemoveMessages(RemoveMessages {
@@ -120,11 +120,11 @@ impl Rig {
                     removals: removals.to_vec(),
                 }));
             }
-            Step::Ship if self.p.outbox_len(HOME) > 0 => self.ship(),
+            Step::Ship if self.partition.outbox_len(PARTITION) > 0 => self.ship(),
             Step::Ship => {}
             Step::ReleaseUnshipped => {
                 let delivered = Delivered {
-                    destination: HOME.0,
+                    destination: PARTITION.0,
                     through: 1_000_000,
                 };
                 self.run(command::Kind::Delivered(delivered));
@@ -176,16 +176,16 @@ proptest! {
         let redrive = Redrive {
             receive_count_max: 2,
             target_queue: DLQ.0,
-            target_partitions: vec![HOME.0],
+            target_partitions: vec![PARTITION.0],
         };
         let short = QueueConfig { retention_ms: 60_000, in_flight_max: 8, ..config(Q) };
-        let mut rig = Rig::new(QueueConfig { redrive: Some(redrive), ..short.clone() });
-        rig.restoring = restoring;
-        rig.configure(QueueConfig { queue: DLQ.0, ..short });
+        let mut harness = Harness::new(QueueConfig { redrive: Some(redrive), ..short.clone() });
+        harness.restoring = restoring;
+        harness.configure(QueueConfig { queue: DLQ.0, ..short });
         for step in steps {
-            rig.step(step);
+            harness.step(step);
             for queue in [Q, DLQ] {
-                let (index, log) = standard_queue(&rig.p, queue);
+                let (index, log) = standard_queue(&harness.partition, queue);
                 check(index, log);
             }
         }

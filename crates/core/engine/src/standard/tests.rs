@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use levada_types::{PartitionId, QueueId, Timestamp};
 
-use super::rig::{DLQ, HOME, Q, Rig, config, message};
+use super::harness::{DLQ, Harness, PARTITION, Q, config, message};
 use crate::proto::{
     Command, ConfigureQueue, Deliver, DropQueue, Misconfigured, Move, MoveOut, MoveOutOutcome,
     NewMessage, Proposal, Purge, QueueConfig, Receive, Record, Redrive, Send, TransferItem,
@@ -13,16 +13,19 @@ use crate::{Location, OutboxKind};
 
 #[test]
 fn expired_claim_is_redelivered_first() {
-    let mut rig = Rig::new(config(Q));
-    rig.send(3);
-    assert_eq!(rig.positions(2), [1, 2]);
-    assert_eq!(rig.counts(), (1, 2, 0));
-    assert_eq!(rig.p.next_due(), Some(Timestamp::from_millis(1_030_000)));
-    rig.tick(29_999);
-    assert_eq!(rig.woken(), 0);
-    rig.tick(1);
-    assert_eq!(rig.woken(), 2);
-    let again = rig.receive(10);
+    let mut harness = Harness::new(config(Q));
+    harness.send(3);
+    assert_eq!(harness.positions(2), [1, 2]);
+    assert_eq!(harness.counts(), (1, 2, 0));
+    assert_eq!(
+        harness.partition.next_due(),
+        Some(Timestamp::from_millis(1_030_000))
+    );
+    harness.tick(29_999);
+    assert_eq!(harness.woken(), 0);
+    harness.tick(1);
+    assert_eq!(harness.woken(), 2);
+    let again = harness.receive(10);
     let seen: Vec<_> = again
         .iter()
         .map(|c| (c.position, c.receive_count))
@@ -34,229 +37,229 @@ fn expired_claim_is_redelivered_first() {
 
 #[test]
 fn stale_receipt_deletes_the_message() {
-    let mut rig = Rig::new(config(Q));
-    rig.send(2);
-    rig.receive(1);
-    rig.tick(30_000);
-    assert_eq!(rig.receive(1)[0].receive_count, 2);
-    rig.delete(1, 1);
-    assert_eq!(rig.counts(), (1, 0, 0));
-    rig.delete(1, 2);
+    let mut harness = Harness::new(config(Q));
+    harness.send(2);
+    harness.receive(1);
+    harness.tick(30_000);
+    assert_eq!(harness.receive(1)[0].receive_count, 2);
+    harness.delete(1, 1);
+    assert_eq!(harness.counts(), (1, 0, 0));
+    harness.delete(1, 2);
     // Message 2 was never received, so this receipt was never issued.
-    rig.delete(2, 1);
-    assert_eq!(rig.positions(10), [2]);
-    rig.tick(30_000);
-    rig.delete(2, 1);
-    assert_eq!(rig.counts(), (0, 0, 0));
+    harness.delete(2, 1);
+    assert_eq!(harness.positions(10), [2]);
+    harness.tick(30_000);
+    harness.delete(2, 1);
+    assert_eq!(harness.counts(), (0, 0, 0));
 }
 
 #[test]
 fn visibility_can_be_changed_for_twelve_hours_from_the_receive() {
-    let mut rig = Rig::new(QueueConfig {
+    let mut harness = Harness::new(QueueConfig {
         retention_ms: 100 * 3_600_000,
         ..config(Q)
     });
-    rig.send(1);
-    rig.receive(1);
-    rig.tick(999);
-    assert_eq!(rig.change(1, 1, 43_200_000), VisibilityResult::Changed);
-    rig.tick(1);
-    assert_eq!(rig.change(1, 1, 43_200_000), VisibilityResult::TooLong);
-    assert_eq!(rig.change(1, 1, 43_199_000), VisibilityResult::Changed);
-    assert_eq!(rig.change(1, 1, 0), VisibilityResult::Changed);
-    assert_eq!(rig.woken(), 1);
-    assert_eq!(rig.change(1, 1, 5), VisibilityResult::NotInFlight);
-    assert_eq!(rig.receive(1)[0].receive_count, 2);
-    assert_eq!(rig.change(9, 1, 5), VisibilityResult::Gone);
+    harness.send(1);
+    harness.receive(1);
+    harness.tick(999);
+    assert_eq!(harness.change(1, 1, 43_200_000), VisibilityResult::Changed);
+    harness.tick(1);
+    assert_eq!(harness.change(1, 1, 43_200_000), VisibilityResult::TooLong);
+    assert_eq!(harness.change(1, 1, 43_199_000), VisibilityResult::Changed);
+    assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
+    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.change(1, 1, 5), VisibilityResult::NotInFlight);
+    assert_eq!(harness.receive(1)[0].receive_count, 2);
+    assert_eq!(harness.change(9, 1, 5), VisibilityResult::Gone);
 }
 
 #[test]
 fn stale_receipt_changes_the_current_claim() {
-    let mut rig = Rig::new(config(Q));
-    rig.send(1);
-    rig.receive(1);
-    rig.change(1, 1, 0);
-    assert_eq!(rig.receive(1)[0].receive_count, 2);
-    assert_eq!(rig.change(1, 1, 0), VisibilityResult::Changed);
-    assert_eq!(rig.receive(1)[0].receive_count, 3);
+    let mut harness = Harness::new(config(Q));
+    harness.send(1);
+    harness.receive(1);
+    harness.change(1, 1, 0);
+    assert_eq!(harness.receive(1)[0].receive_count, 2);
+    assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
+    assert_eq!(harness.receive(1)[0].receive_count, 3);
 }
 
 #[test]
 fn zero_visibility_receive_returns_each_message_once() {
-    let mut rig = Rig::new(QueueConfig {
+    let mut harness = Harness::new(QueueConfig {
         visibility_timeout_ms: 0,
         ..config(Q)
     });
-    rig.send(2);
-    assert_eq!(rig.positions(10), [1, 2]);
-    assert_eq!(rig.woken(), 2);
-    assert_eq!(rig.counts(), (2, 0, 0));
-    assert_eq!(rig.receive(10)[0].receive_count, 2);
+    harness.send(2);
+    assert_eq!(harness.positions(10), [1, 2]);
+    assert_eq!(harness.woken(), 2);
+    assert_eq!(harness.counts(), (2, 0, 0));
+    assert_eq!(harness.receive(10)[0].receive_count, 2);
 }
 
 #[test]
 fn end_of_delay_wakes_receivers() {
-    let mut rig = Rig::new(QueueConfig {
+    let mut harness = Harness::new(QueueConfig {
         delay_ms: 5_000,
         ..config(Q)
     });
-    rig.send_all(vec![
+    harness.send_all(vec![
         message("", None),
         message("", Some(0)),
         message("", Some(1_000)),
     ]);
-    assert_eq!(rig.woken(), 1);
-    assert_eq!(rig.counts(), (1, 0, 2));
-    assert_eq!(rig.positions(10), [2]);
-    rig.tick(1_000);
-    assert_eq!(rig.woken(), 1);
-    assert_eq!(rig.positions(10), [3]);
-    rig.tick(4_000);
-    assert_eq!(rig.positions(10), [1]);
+    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.counts(), (1, 0, 2));
+    assert_eq!(harness.positions(10), [2]);
+    harness.tick(1_000);
+    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.positions(10), [3]);
+    harness.tick(4_000);
+    assert_eq!(harness.positions(10), [1]);
 }
 
 #[test]
 fn receive_at_in_flight_limit_reports_over_limit() {
-    let mut rig = Rig::new(QueueConfig {
+    let mut harness = Harness::new(QueueConfig {
         in_flight_max: 2,
         ..config(Q)
     });
-    rig.send(3);
-    assert_eq!(rig.receive(10).len(), 2);
-    assert!(!rig.p.queue(Q).unwrap().claimable_now());
-    assert!(rig.receive_from(Q, 1).over_limit);
-    rig.configure(QueueConfig {
+    harness.send(3);
+    assert_eq!(harness.receive(10).len(), 2);
+    assert!(!harness.partition.queue(Q).unwrap().claimable_now());
+    assert!(harness.receive_from(Q, 1).over_limit);
+    harness.configure(QueueConfig {
         in_flight_max: 3,
         version: 2,
         ..config(Q)
     });
-    assert_eq!(rig.woken(), 1);
-    assert_eq!(rig.receive(10).len(), 1);
+    assert_eq!(harness.woken(), 1);
+    assert_eq!(harness.receive(10).len(), 1);
 }
 
 #[test]
 fn tenant_with_fewest_in_flight_is_served_next() {
-    let mut rig = Rig::new(config(Q));
-    rig.send_all(vec![message("noisy", None); 5]);
-    rig.send_all(vec![
+    let mut harness = Harness::new(config(Q));
+    harness.send_all(vec![message("noisy", None); 5]);
+    harness.send_all(vec![
         message("quiet", None),
         message("", None),
         message("quiet", None),
     ]);
     // Among tenants with equal in-flight counts, the one with the oldest next message is served.
-    assert_eq!(rig.positions(3), [1, 6, 7]);
-    assert_eq!(rig.positions(2), [2, 8]);
-    assert_eq!(rig.positions(9), [3, 4, 5]);
+    assert_eq!(harness.positions(3), [1, 6, 7]);
+    assert_eq!(harness.positions(2), [2, 8]);
+    assert_eq!(harness.positions(9), [3, 4, 5]);
     // The tenant with fewer in flight is next, though its message is newer.
-    rig.delete(6, 1);
-    rig.send_all(vec![message("noisy", None), message("quiet", None)]);
-    assert_eq!(rig.positions(1), [10]);
-    rig.tick(30_000);
-    assert_eq!(rig.counts(), (9, 0, 0));
+    harness.delete(6, 1);
+    harness.send_all(vec![message("noisy", None), message("quiet", None)]);
+    assert_eq!(harness.positions(1), [10]);
+    harness.tick(30_000);
+    assert_eq!(harness.counts(), (9, 0, 0));
     for position in 1..=10 {
-        rig.delete(position, 1);
+        harness.delete(position, 1);
     }
-    assert_eq!(rig.counts(), (1, 0, 0), "9 was never received");
-    assert_eq!(rig.positions(9), [9]);
+    assert_eq!(harness.counts(), (1, 0, 0), "9 was never received");
+    assert_eq!(harness.positions(9), [9]);
 }
 
 #[test]
 fn retention_expires_messages_in_every_state() {
-    let mut rig = Rig::new(QueueConfig {
+    let mut harness = Harness::new(QueueConfig {
         retention_ms: 60_000,
         ..config(Q)
     });
-    rig.send_all(vec![
+    harness.send_all(vec![
         message("", None),
         message("a", None),
         message("", Some(900_000)),
     ]);
-    rig.receive(1);
-    rig.tick(30_000);
-    rig.send(1);
-    rig.positions(2);
+    harness.receive(1);
+    harness.tick(30_000);
+    harness.send(1);
+    harness.positions(2);
     // All messages of second 1,000 expire 60 s after that second ends.
-    rig.tick(30_999);
-    assert_eq!(rig.counts().2, 1);
-    rig.tick(1);
-    assert_eq!(rig.counts(), (1, 0, 0));
-    assert_eq!(rig.p.locate(Q, 1), None);
-    rig.tick(30_000);
-    assert_eq!(rig.counts(), (0, 0, 0));
-    assert_eq!(rig.p.next_due(), None);
+    harness.tick(30_999);
+    assert_eq!(harness.counts().2, 1);
+    harness.tick(1);
+    assert_eq!(harness.counts(), (1, 0, 0));
+    assert_eq!(harness.partition.locate(Q, 1), None);
+    harness.tick(30_000);
+    assert_eq!(harness.counts(), (0, 0, 0));
+    assert_eq!(harness.partition.next_due(), None);
 }
 
 #[test]
 fn shorter_retention_applies_immediately() {
-    let mut rig = Rig::new(config(Q));
-    rig.send(1);
-    rig.tick(100_000);
-    rig.configure(QueueConfig {
+    let mut harness = Harness::new(config(Q));
+    harness.send(1);
+    harness.tick(100_000);
+    harness.configure(QueueConfig {
         retention_ms: 60_000,
         version: 2,
         ..config(Q)
     });
-    assert_eq!(rig.counts(), (0, 0, 0));
+    assert_eq!(harness.counts(), (0, 0, 0));
 }
 
 #[test]
 fn full_tail_is_sealed_and_block_is_dropped_after_last_delete() {
-    let mut rig = Rig::new(config(Q));
+    let mut harness = Harness::new(config(Q));
     let big = NewMessage {
         payload: vec![1; 100_000].into(),
         ..message("", None)
     };
-    rig.send_all(vec![big.clone(), big.clone(), big]);
-    let sealed = &rig.fx.sealed[0];
+    harness.send_all(vec![big.clone(), big.clone(), big]);
+    let sealed = &harness.fx.sealed[0];
     assert_eq!(
         sealed.records.iter().map(|(p, _)| *p).collect::<Vec<_>>(),
         [1, 2, 3]
     );
     let block = sealed.block;
-    assert_eq!(rig.p.blocks(), [block]);
-    let claimed = rig.receive(10);
+    assert_eq!(harness.partition.blocks(), [block]);
+    let claimed = harness.receive(10);
     assert!(claimed.iter().all(|c| c.record.is_none()));
-    assert_eq!(rig.p.locate(Q, 2), Some(Location::Block(block)));
-    rig.delete(1, 1);
-    rig.delete(3, 1);
-    assert!(rig.fx.dropped.is_empty());
-    rig.delete(2, 1);
-    assert_eq!(rig.fx.dropped, [block]);
-    assert!(rig.p.blocks().is_empty());
-    assert_eq!(rig.p.locate(Q, 2), None);
+    assert_eq!(harness.partition.locate(Q, 2), Some(Location::Block(block)));
+    harness.delete(1, 1);
+    harness.delete(3, 1);
+    assert!(harness.fx.dropped.is_empty());
+    harness.delete(2, 1);
+    assert_eq!(harness.fx.dropped, [block]);
+    assert!(harness.partition.blocks().is_empty());
+    assert_eq!(harness.partition.locate(Q, 2), None);
 }
 
 #[test]
 fn purge_removes_all_messages_except_those_in_the_outbox() {
-    let mut rig = Rig::new(config(Q));
-    rig.configure(config(DLQ));
-    rig.send_all(vec![
+    let mut harness = Harness::new(config(Q));
+    harness.configure(config(DLQ));
+    harness.send_all(vec![
         message("a", None),
         message("", None),
         message("", Some(9_000)),
     ]);
-    rig.receive(1);
+    harness.receive(1);
     let new_message_id = Bytes::from_static(b"fedcba9876543210");
     let step = Move {
         position: 2,
         to_queue: DLQ.0,
-        to_partition: HOME.0,
+        to_partition: PARTITION.0,
         new_message_id,
         generation: 0,
     };
-    rig.run(command::Kind::MoveOut(MoveOut {
+    harness.run(command::Kind::MoveOut(MoveOut {
         queue: Q.0,
         moves: vec![step],
     }));
-    rig.run(command::Kind::Purge(Purge { queue: Q.0 }));
-    assert_eq!(rig.counts(), (0, 0, 0));
-    assert_eq!(rig.p.next_due(), None);
-    rig.ship();
-    let arrived = rig.receive_from(DLQ, 10).claimed;
+    harness.run(command::Kind::Purge(Purge { queue: Q.0 }));
+    assert_eq!(harness.counts(), (0, 0, 0));
+    assert_eq!(harness.partition.next_due(), None);
+    harness.ship();
+    let arrived = harness.receive_from(DLQ, 10).claimed;
     let record = arrived[0].record.as_ref().unwrap();
     assert_eq!((record.sent_at, record.dead_letter_source), (1_000_000, 0));
     assert_eq!(record.message_id, "fedcba9876543210");
-    assert_eq!(rig.send(1), [4]);
+    assert_eq!(harness.send(1), [4]);
 }
 
 #[test]
@@ -264,25 +267,29 @@ fn dead_letter_is_transferred_once_and_retains_its_send_time() {
     let redrive = Redrive {
         receive_count_max: 2,
         target_queue: DLQ.0,
-        target_partitions: vec![HOME.0],
+        target_partitions: vec![PARTITION.0],
     };
-    let mut rig = Rig::new(QueueConfig {
+    let mut harness = Harness::new(QueueConfig {
         redrive: Some(redrive),
         ..config(Q)
     });
-    rig.configure(QueueConfig {
+    harness.configure(QueueConfig {
         retention_ms: 100_000,
         ..config(DLQ)
     });
-    rig.send(2);
+    harness.send(2);
     for _ in 0..2 {
-        assert_eq!(rig.positions(1), [1]);
-        rig.change(1, if rig.now_ms == 1_000_000 { 1 } else { 2 }, 0);
-        rig.now_ms += 10_000;
+        assert_eq!(harness.positions(1), [1]);
+        harness.change(1, if harness.now_ms == 1_000_000 { 1 } else { 2 }, 0);
+        harness.now_ms += 10_000;
     }
-    assert_eq!(rig.positions(1), [2], "the next message is served instead");
-    assert_eq!(rig.fx.outbox, [HOME]);
-    let items = rig.p.outbox(HOME, 10);
+    assert_eq!(
+        harness.positions(1),
+        [2],
+        "the next message is served instead"
+    );
+    assert_eq!(harness.fx.outbox, [PARTITION]);
+    let items = harness.partition.outbox(PARTITION, 10);
     assert_eq!(
         items[0].kind,
         OutboxKind::DeadLetter {
@@ -290,28 +297,32 @@ fn dead_letter_is_transferred_once_and_retains_its_send_time() {
             first_received_at: Timestamp::ZERO,
         }
     );
-    assert_eq!(rig.counts(), (0, 1, 0));
-    rig.ship();
-    assert!(rig.p.outbox_destinations().is_empty());
-    assert_eq!(rig.p.locate(Q, 1), None, "the record is released");
-    let arrived = rig.receive_from(DLQ, 10).claimed;
+    assert_eq!(harness.counts(), (0, 1, 0));
+    harness.ship();
+    assert!(harness.partition.outbox_destinations().is_empty());
+    assert_eq!(
+        harness.partition.locate(Q, 1),
+        None,
+        "the record is released"
+    );
+    let arrived = harness.receive_from(DLQ, 10).claimed;
     assert_eq!(arrived.len(), 1, "shipped twice, applied once");
     let record: &Record = arrived[0].record.as_ref().unwrap();
     assert_eq!(record.dead_letter_source, Q.0);
     assert_eq!((record.sent_at, record.received_before), (1_000_000, 2));
     assert_eq!(arrived[0].receive_count, 1);
     // Sent at 1,000 s, and in this queue since 1,020 s: it expires 100 s after the send.
-    rig.now_ms = 1_100_999;
-    rig.tick(0);
-    assert_eq!(rig.p.queue(DLQ).unwrap().counts.ready, 1);
-    rig.tick(1);
-    assert_eq!(rig.p.queue(DLQ).unwrap().counts.ready, 0);
-    assert_eq!(rig.p.locate(DLQ, 1), None);
+    harness.now_ms = 1_100_999;
+    harness.tick(0);
+    assert_eq!(harness.partition.queue(DLQ).unwrap().counts.ready, 1);
+    harness.tick(1);
+    assert_eq!(harness.partition.queue(DLQ).unwrap().counts.ready, 0);
+    assert_eq!(harness.partition.locate(DLQ, 1), None);
 }
 
 #[test]
 fn delivery_stops_at_unknown_queue_and_skips_dropped_queue() {
-    let mut rig = Rig::new(config(Q));
+    let mut harness = Harness::new(config(Q));
     let item = |number, queue: QueueId| TransferItem {
         number,
         queue: queue.0,
@@ -333,36 +344,39 @@ fn delivery_stops_at_unknown_queue_and_skips_dropped_queue() {
         dropped: false,
     };
     assert_eq!(
-        rig.run(deliver.clone()),
+        harness.run(deliver.clone()),
         outcome::Kind::Misconfigured(rejected)
     );
-    assert_eq!(rig.counts(), (1, 0, 0));
-    rig.run(command::Kind::DropQueue(DropQueue { queue: DLQ.0 }));
-    assert!(matches!(rig.run(deliver.clone()), outcome::Kind::Done(_)));
-    assert_eq!(rig.counts(), (2, 0, 0));
-    rig.run(deliver);
-    assert_eq!(rig.counts(), (2, 0, 0));
+    assert_eq!(harness.counts(), (1, 0, 0));
+    harness.run(command::Kind::DropQueue(DropQueue { queue: DLQ.0 }));
+    assert!(matches!(
+        harness.run(deliver.clone()),
+        outcome::Kind::Done(_)
+    ));
+    assert_eq!(harness.counts(), (2, 0, 0));
+    harness.run(deliver);
+    assert_eq!(harness.counts(), (2, 0, 0));
 }
 
 #[test]
 fn moving_a_claimed_message_requires_its_generation() {
-    let mut rig = Rig::new(config(Q));
-    rig.configure(config(DLQ));
-    rig.send(1);
-    rig.receive(1);
+    let mut harness = Harness::new(config(Q));
+    harness.configure(config(DLQ));
+    harness.send(1);
+    harness.receive(1);
     let mut moved = |generation| {
         let step = Move {
             position: 1,
             to_queue: DLQ.0,
-            to_partition: HOME.0,
+            to_partition: PARTITION.0,
             new_message_id: Bytes::from_static(b"fedcba9876543210"),
             generation,
         };
-        let outcome = rig.run(command::Kind::MoveOut(MoveOut {
+        let outcome = harness.run(command::Kind::MoveOut(MoveOut {
             queue: Q.0,
             moves: vec![step],
         }));
-        (outcome, rig.counts())
+        (outcome, harness.counts())
     };
     let none = outcome::Kind::MoveOut(MoveOutOutcome { moved: 0 });
     assert_eq!(moved(0), (none.clone(), (0, 1, 0)), "it is not ready");
@@ -370,16 +384,16 @@ fn moving_a_claimed_message_requires_its_generation() {
     let one = outcome::Kind::MoveOut(MoveOutOutcome { moved: 1 });
     assert_eq!(moved(1), (one, (0, 0, 0)));
     assert_eq!(moved(1), (none, (0, 0, 0)), "once");
-    rig.tick(60_000);
-    assert_eq!(rig.counts(), (0, 0, 0), "no claim is left to end");
-    rig.ship();
-    assert_eq!(rig.receive_from(DLQ, 10).claimed.len(), 1);
+    harness.tick(60_000);
+    assert_eq!(harness.counts(), (0, 0, 0), "no claim is left to end");
+    harness.ship();
+    assert_eq!(harness.receive_from(DLQ, 10).claimed.len(), 1);
 }
 
 #[test]
 fn dropping_a_queue_clears_its_outbox_and_rejects_late_configuration() {
-    let mut rig = Rig::new(config(Q));
-    rig.send(2);
+    let mut harness = Harness::new(config(Q));
+    harness.send(2);
     let step = Move {
         position: 1,
         to_queue: 9,
@@ -387,15 +401,15 @@ fn dropping_a_queue_clears_its_outbox_and_rejects_late_configuration() {
         new_message_id: Bytes::new(),
         generation: 0,
     };
-    rig.run(command::Kind::MoveOut(MoveOut {
+    harness.run(command::Kind::MoveOut(MoveOut {
         queue: Q.0,
         moves: vec![step],
     }));
-    assert_eq!(rig.p.outbox_len(PartitionId(3)), 1);
-    rig.run(command::Kind::DropQueue(DropQueue { queue: Q.0 }));
-    assert_eq!(rig.p.outbox_len(PartitionId(3)), 0);
-    assert_eq!(rig.p.next_due(), None);
-    let late = rig.run(command::Kind::ConfigureQueue(ConfigureQueue {
+    assert_eq!(harness.partition.outbox_len(PartitionId(3)), 1);
+    harness.run(command::Kind::DropQueue(DropQueue { queue: Q.0 }));
+    assert_eq!(harness.partition.outbox_len(PartitionId(3)), 0);
+    assert_eq!(harness.partition.next_due(), None);
+    let late = harness.run(command::Kind::ConfigureQueue(ConfigureQueue {
         config: Some(config(Q)),
     }));
     let rejected = Misconfigured {
@@ -404,13 +418,13 @@ fn dropping_a_queue_clears_its_outbox_and_rejects_late_configuration() {
         dropped: true,
     };
     assert_eq!(late, outcome::Kind::Misconfigured(rejected));
-    assert!(rig.p.was_dropped(Q));
+    assert!(harness.partition.was_dropped(Q));
 }
 
 #[test]
 fn retried_proposal_returns_cached_outcomes() {
-    let mut rig = Rig::new(config(Q));
-    rig.send(3);
+    let mut harness = Harness::new(config(Q));
+    harness.send(3);
     let receive = Receive {
         queue: Q.0,
         messages_max: 2,
@@ -425,21 +439,25 @@ fn retried_proposal_returns_cached_outcomes() {
         acknowledged_through: 0,
         commands,
     };
-    let first = rig.propose(proposal.clone());
-    assert_eq!(rig.propose(proposal.clone()), first, "including records");
-    assert_eq!(rig.counts(), (1, 2, 0));
+    let first = harness.propose(proposal.clone());
+    assert_eq!(
+        harness.propose(proposal.clone()),
+        first,
+        "including records"
+    );
+    assert_eq!(harness.counts(), (1, 2, 0));
     let next = Proposal {
         sequence: 2,
         acknowledged_through: 1,
         ..proposal.clone()
     };
-    assert_ne!(rig.propose(next), first);
-    assert!(rig.propose(proposal).is_empty());
+    assert_ne!(harness.propose(next), first);
+    assert!(harness.propose(proposal).is_empty());
 }
 
 #[test]
 fn send_with_newer_config_version_returns_misconfigured() {
-    let mut rig = Rig::new(config(Q));
+    let mut harness = Harness::new(config(Q));
     let send = Send {
         queue: Q.0,
         config_version: 2,
@@ -451,37 +469,41 @@ fn send_with_newer_config_version_returns_misconfigured() {
         dropped: false,
     };
     assert_eq!(
-        rig.run(command::Kind::Send(send)),
+        harness.run(command::Kind::Send(send)),
         outcome::Kind::Misconfigured(rejected)
     );
-    rig.configure(QueueConfig {
+    harness.configure(QueueConfig {
         version: 1,
         delay_ms: 9_000,
         ..config(Q)
     });
-    rig.send(1);
-    assert_eq!(rig.counts(), (1, 0, 0), "an equal version changes nothing");
+    harness.send(1);
+    assert_eq!(
+        harness.counts(),
+        (1, 0, 0),
+        "an equal version changes nothing"
+    );
 }
 
 #[test]
 fn tail_is_sealed_at_its_span_limit() {
-    let mut rig = Rig::new(config(Q));
-    let positions = rig.send_all(vec![message("", None); 16_383]);
-    assert!(rig.fx.sealed.is_empty() == (positions.len() * 40 < 256 * 1024));
-    rig.send(2);
-    assert!(!rig.p.blocks().is_empty());
+    let mut harness = Harness::new(config(Q));
+    let positions = harness.send_all(vec![message("", None); 16_383]);
+    assert!(harness.fx.sealed.is_empty() == (positions.len() * 40 < 256 * 1024));
+    harness.send(2);
+    assert!(!harness.partition.blocks().is_empty());
 }
 
 #[test]
 fn waiting_lists_messages_of_all_tenants_by_position() {
-    let mut rig = Rig::new(config(Q));
-    rig.send(2);
-    rig.send_all(vec![message("a", None), message("b", None)]);
-    rig.send_all(vec![message("a", Some(5_000)), message("a", None)]);
-    let claimed = rig.receive(2);
+    let mut harness = Harness::new(config(Q));
+    harness.send(2);
+    harness.send_all(vec![message("a", None), message("b", None)]);
+    harness.send_all(vec![message("a", Some(5_000)), message("a", None)]);
+    let claimed = harness.receive(2);
     let taken: Vec<u64> = claimed.iter().map(|c| c.position).collect();
-    let waiting = |rig: &Rig, from, max| -> Vec<(u64, u32)> {
-        let found = rig.p.waiting(Q, from, max).into_iter();
+    let waiting = |harness: &Harness, from, max| -> Vec<(u64, u32)> {
+        let found = harness.partition.waiting(Q, from, max).into_iter();
         found.map(|w| (w.position, w.receive_count)).collect()
     };
     let left: Vec<(u64, u32)> = [1, 2, 3, 4, 6]
@@ -490,23 +512,23 @@ fn waiting_lists_messages_of_all_tenants_by_position() {
         .map(|position| (position, 0))
         .collect();
     assert_eq!(left.len(), 3);
-    assert_eq!(waiting(&rig, 0, 10), left);
+    assert_eq!(waiting(&harness, 0, 10), left);
     // The delayed message is due, and the claims have ended.
-    rig.tick(30_000);
+    harness.tick(30_000);
     let of = |position| u32::from(taken.contains(&position));
     let all: Vec<(u64, u32)> = (1..=6).map(|position| (position, of(position))).collect();
-    assert_eq!(waiting(&rig, 1, 10), all);
-    assert_eq!(waiting(&rig, 1, 4), all[..4]);
-    assert_eq!(waiting(&rig, 3, 2), all[2..4]);
-    assert!(waiting(&rig, 7, 10).is_empty() && waiting(&rig, 1, 0).is_empty());
-    let seen = rig.p.waiting(Q, taken[0], 1)[0];
+    assert_eq!(waiting(&harness, 1, 10), all);
+    assert_eq!(waiting(&harness, 1, 4), all[..4]);
+    assert_eq!(waiting(&harness, 3, 2), all[2..4]);
+    assert!(waiting(&harness, 7, 10).is_empty() && waiting(&harness, 1, 0).is_empty());
+    let seen = harness.partition.waiting(Q, taken[0], 1)[0];
     assert_eq!(seen.first_received_at, Timestamp::from_millis(1_000_000));
     assert!(
-        rig.p.waiting(DLQ, 1, 10).is_empty(),
+        harness.partition.waiting(DLQ, 1, 10).is_empty(),
         "not in this partition"
     );
     assert_eq!(
-        (rig.counts(), rig.p.queue(Q).unwrap().taken),
+        (harness.counts(), harness.partition.queue(Q).unwrap().taken),
         ((6, 0, 0), 6)
     );
 }

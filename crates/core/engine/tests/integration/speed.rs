@@ -29,16 +29,16 @@ fn resident_bytes() -> usize {
     pages.unwrap_or(0) * 4096
 }
 
-struct Rig {
+struct Harness {
     partition: Partition,
     now_ms: u64,
     spent: Duration,
 }
 
-impl Rig {
+impl Harness {
     fn new(fifo: bool) -> Self {
         let partition = Partition::new(PartitionId(1));
-        let mut rig = Self {
+        let mut harness = Self {
             partition,
             now_ms: 1_000_000,
             spent: Duration::ZERO,
@@ -52,10 +52,10 @@ impl Rig {
             in_flight_max: 120_000,
             ..QueueConfig::default()
         };
-        rig.apply(vec![command::Kind::ConfigureQueue(ConfigureQueue {
+        harness.apply(vec![command::Kind::ConfigureQueue(ConfigureQueue {
             config: Some(config),
         })]);
-        rig
+        harness
     }
 
     /// Applies one proposal and adds its time to `spent`. Effects are dropped, as on a follower.
@@ -160,20 +160,20 @@ impl Rig {
 #[test]
 #[ignore = "measures"]
 fn standard_queue_throughput() {
-    let mut rig = Rig::new(false);
-    rig.spent = Duration::ZERO;
-    rig.send(20_000, 0);
-    rig.took("standard: send of 1 KiB", 20_000);
-    rig.consume("standard", 20_000);
+    let mut harness = Harness::new(false);
+    harness.spent = Duration::ZERO;
+    harness.send(20_000, 0);
+    harness.took("standard: send of 1 KiB", 20_000);
+    harness.consume("standard", 20_000);
     let before = resident_bytes();
-    rig.send(5_000_000, 0);
-    rig.took("standard: send of 1 KiB, 5,000,000 times", 5_000_000);
+    harness.send(5_000_000, 0);
+    harness.took("standard: send of 1 KiB, 5,000,000 times", 5_000_000);
     let grown = resident_bytes().saturating_sub(before) / 1024;
     println!("standard: 5,000,000 waiting grow memory by      {grown:>6} KiB");
-    rig.snapshot("standard, 5,000,000 waiting");
-    rig.consume("standard, 5,000,000 waiting", 20_000);
+    harness.snapshot("standard, 5,000,000 waiting");
+    harness.consume("standard, 5,000,000 waiting", 20_000);
     assert_eq!(
-        rig.partition.queue(QueueId(1)).map(|q| q.counts.ready),
+        harness.partition.queue(QueueId(1)).map(|q| q.counts.ready),
         Some(4_980_000)
     );
 }
@@ -181,27 +181,27 @@ fn standard_queue_throughput() {
 #[test]
 #[ignore = "measures"]
 fn fifo_queue_throughput() {
-    let mut rig = Rig::new(true);
-    rig.spent = Duration::ZERO;
-    rig.send(20_000, 1_000);
-    rig.took("fifo: send of 1 KiB", 20_000);
-    rig.consume("fifo", 10_000);
+    let mut harness = Harness::new(true);
+    harness.spent = Duration::ZERO;
+    harness.send(20_000, 1_000);
+    harness.took("fifo: send of 1 KiB", 20_000);
+    harness.consume("fifo", 10_000);
     let before = resident_bytes();
-    rig.now_ms += 600_000;
-    rig.send(1_000_000, 1_000);
-    rig.took("fifo: send of 1 KiB, 1,000,000 times", 1_000_000);
+    harness.now_ms += 600_000;
+    harness.send(1_000_000, 1_000);
+    harness.took("fifo: send of 1 KiB, 1,000,000 times", 1_000_000);
     let grown = resident_bytes().saturating_sub(before) / 1024;
     println!("fifo: 1,000,000 waiting grow memory by          {grown:>6} KiB");
-    rig.snapshot("fifo, 1,000,000 waiting");
-    rig.consume("fifo, 1,000,000 waiting", 10_000);
+    harness.snapshot("fifo, 1,000,000 waiting");
+    harness.consume("fifo, 1,000,000 waiting", 10_000);
 }
 
 #[test]
 #[ignore = "measures"]
 fn fair_queue_throughput() {
-    let mut rig = Rig::new(false);
-    rig.spent = Duration::ZERO;
-    rig.send(100_000, 1_000);
-    rig.took("fair, 1,000 tenants: send of 1 KiB", 100_000);
-    rig.consume("fair, 1,000 tenants", 20_000);
+    let mut harness = Harness::new(false);
+    harness.spent = Duration::ZERO;
+    harness.send(100_000, 1_000);
+    harness.took("fair, 1,000 tenants: send of 1 KiB", 100_000);
+    harness.consume("fair, 1,000 tenants", 20_000);
 }

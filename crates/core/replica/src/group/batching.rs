@@ -178,14 +178,14 @@ mod tests {
     }
 
     /// Batches with a fake writer that reports each entry to the test, and completes it when the test adds a permit.
-    struct Rig {
+    struct Harness {
         batches: Arc<Batches>,
         entries: mpsc::UnboundedReceiver<Vec<Bytes>>,
         written: mpsc::UnboundedSender<Vec<Bytes>>,
         write_permits: Arc<tokio::sync::Semaphore>,
     }
 
-    impl Rig {
+    impl Harness {
         fn new() -> Self {
             let (written, entries) = mpsc::unbounded_channel();
             Self {
@@ -224,13 +224,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn proposals_arriving_during_a_write_share_the_next_entry() {
-        let mut rig = Rig::new();
+        let mut harness = Harness::new();
         let started = Instant::now();
-        let first = rig.propose(1);
-        assert_eq!(rig.entry().await, [1], "a single proposal does not linger");
-        let (second, third) = (rig.propose(11), rig.propose(2));
-        rig.write_permits.add_permits(2);
-        assert_eq!(rig.entry().await, [11, 2]);
+        let first = harness.propose(1);
+        assert_eq!(
+            harness.entry().await,
+            [1],
+            "a single proposal does not linger"
+        );
+        let (second, third) = (harness.propose(11), harness.propose(2));
+        harness.write_permits.add_permits(2);
+        assert_eq!(harness.entry().await, [11, 2]);
         for (name, reply) in [(1, first), (11, second), (2, third)] {
             let outcomes = reply.await.unwrap().unwrap();
             assert_eq!(outcomes, [outcome_of(&Bytes::from(vec![name]))]);
@@ -240,22 +244,22 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn entry_lingers_briefly_for_the_previous_batch_size() {
-        let mut rig = Rig::new();
-        rig.write_permits.add_permits(9);
+        let mut harness = Harness::new();
+        harness.write_permits.add_permits(9);
         let started = Instant::now();
-        let _first = rig.propose(1);
-        let _second = rig.propose(2);
-        assert_eq!(rig.entry().await, [1, 2]);
-        let _third = rig.propose(3);
+        let _first = harness.propose(1);
+        let _second = harness.propose(2);
+        assert_eq!(harness.entry().await, [1, 2]);
+        let _third = harness.propose(3);
         tokio::task::yield_now().await;
-        let _fourth = rig.propose(4);
-        assert_eq!(rig.entry().await, [3, 4]);
+        let _fourth = harness.propose(4);
+        assert_eq!(harness.entry().await, [3, 4]);
         assert_eq!(started.elapsed(), Duration::ZERO);
-        let _fifth = rig.propose(5);
-        assert_eq!(rig.entry().await, [5]);
+        let _fifth = harness.propose(5);
+        assert_eq!(harness.entry().await, [5]);
         assert_eq!(started.elapsed(), BATCH_LINGER);
-        let _sixth = rig.propose(6);
-        assert_eq!(rig.entry().await, [6]);
+        let _sixth = harness.propose(6);
+        assert_eq!(harness.entry().await, [6]);
         assert_eq!(
             started.elapsed(),
             BATCH_LINGER,
@@ -265,17 +269,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn abandoned_proposal_is_not_written() {
-        let mut rig = Rig::new();
-        let _first = rig.propose(1);
-        assert_eq!(rig.entry().await, [1]);
-        drop(rig.propose(2));
-        let third = rig.propose(3);
-        rig.write_permits.add_permits(2);
-        assert_eq!(rig.entry().await, [3]);
+        let mut harness = Harness::new();
+        let _first = harness.propose(1);
+        assert_eq!(harness.entry().await, [1]);
+        drop(harness.propose(2));
+        let third = harness.propose(3);
+        harness.write_permits.add_permits(2);
+        assert_eq!(harness.entry().await, [3]);
         third.await.unwrap().unwrap();
-        drop(rig.propose(4));
-        let _fifth = rig.propose(5);
-        assert_eq!(rig.entry().await, [5]);
+        drop(harness.propose(4));
+        let _fifth = harness.propose(5);
+        assert_eq!(harness.entry().await, [5]);
     }
 
     #[tokio::test]

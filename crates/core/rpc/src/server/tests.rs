@@ -17,7 +17,7 @@ use crate::proto::peer_client::PeerClient;
 use crate::proto::{Frame, FrameKind};
 use crate::stream::{StreamReceiver, StreamSender};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Echoes calls, and keeps streams open without using them.
 struct Echo;
@@ -104,7 +104,7 @@ impl Raw {
     }
 
     async fn next(&mut self) -> Result<Vec<Frame>, Status> {
-        let message = tokio::time::timeout(PATIENCE, self.inbound.message()).await;
+        let message = tokio::time::timeout(TIMEOUT, self.inbound.message()).await;
         let frames = message.expect("in time")?;
         Ok(frames.map(|frames| frames.frames).unwrap_or_default())
     }
@@ -242,7 +242,7 @@ async fn invalid_http2_closes_only_its_own_connection() {
         let _ = raw.write_all(bytes).await;
         let _ = raw.shutdown().await;
         let mut response = Vec::new();
-        let ended = tokio::time::timeout(PATIENCE, raw.read_to_end(&mut response)).await;
+        let ended = tokio::time::timeout(TIMEOUT, raw.read_to_end(&mut response)).await;
         assert!(ended.is_ok(), "the connection is still open");
     }
     good.echoes(1).await;
@@ -253,7 +253,7 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 /// Waits until the server closes the connection.
 async fn ends(mut raw: TcpStream) {
     let mut response = Vec::new();
-    let ended = tokio::time::timeout(PATIENCE, raw.read_to_end(&mut response)).await;
+    let ended = tokio::time::timeout(TIMEOUT, raw.read_to_end(&mut response)).await;
     assert!(ended.is_ok(), "the connection is still open");
 }
 
@@ -271,7 +271,7 @@ async fn only_connections_without_a_link_time_out() {
 
 #[tokio::test]
 async fn idle_connections_are_evicted_to_admit_a_peer() {
-    let (addr, _running) = serve_some(Connections::new(4, PATIENCE * 2)).await;
+    let (addr, _running) = serve_some(Connections::new(4, TIMEOUT * 2)).await;
     let mut first = Raw::good(addr).await;
     let mut strangers = Vec::new();
     for _ in 0..6 {

@@ -25,7 +25,7 @@ fn cpu_secs() -> f64 {
 
 async fn calls(peer: &Peer, method: u32, bytes: usize, at_once: usize, total: usize) {
     let body = Bytes::from(vec![1; bytes]);
-    let call = || peer.call(Class::Raft, method, 1, body.clone(), PATIENCE);
+    let call = || peer.call(Class::Raft, method, 1, body.clone(), TIMEOUT);
     let (started, cpu) = (Instant::now(), cpu_secs());
     let mut waiting: FuturesUnordered<_> = (0..at_once).map(|_| call()).collect();
     for number in 0..total {
@@ -80,7 +80,7 @@ async fn raft_beside_bulk(peer: &Peer) {
     let large = Bytes::from(vec![5; 4 * 1024 * 1024]);
     let bulk = peer.clone();
     let bulk = tokio::spawn(async move {
-        let call = || bulk.call(Class::Bulk, ECHO, 0, large.clone(), PATIENCE);
+        let call = || bulk.call(Class::Bulk, ECHO, 0, large.clone(), TIMEOUT);
         loop {
             let all = futures::future::try_join_all((0..4).map(|_| call())).await;
             assert!(all.is_ok());
@@ -89,7 +89,7 @@ async fn raft_beside_bulk(peer: &Peer) {
     let mut took = Vec::new();
     for _ in 0..2_000 {
         let started = Instant::now();
-        let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+        let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
         assert_eq!(response.await, Ok(Bytes::new()));
         took.push(started.elapsed());
     }

@@ -16,10 +16,10 @@ async fn calls_succeed_in_every_class() {
     for class in Class::ALL {
         for method in [ECHO, LATER] {
             let body = Bytes::from_static(b"water");
-            let response = peer.call(class, method, 3, body.clone(), PATIENCE).await;
+            let response = peer.call(class, method, 3, body.clone(), TIMEOUT).await;
             assert_eq!(response, Ok(body));
         }
-        let who = peer.call(class, WHO, 0, Bytes::new(), PATIENCE).await;
+        let who = peer.call(class, WHO, 0, Bytes::new(), TIMEOUT).await;
         let expected = format!("Caller {{ node: NodeId(41), cluster: 9, class: {class:?} }}");
         assert_eq!(who, Ok(Bytes::from(expected)));
     }
@@ -30,18 +30,18 @@ async fn handler_errors_and_panics_return_remote_errors() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let body = Bytes::from_static(b"no such shard");
-    let response = peer.call(Class::Request, FAIL, 0, body, PATIENCE).await;
+    let response = peer.call(Class::Request, FAIL, 0, body, TIMEOUT).await;
     let expected = CallError::Remote(RemoteError::new(7, "no such shard"));
     assert_eq!(response, Err(expected));
     for method in [PANIC, PANIC_LATER] {
         let response = peer
-            .call(Class::Request, method, 0, Bytes::new(), PATIENCE)
+            .call(Class::Request, method, 0, Bytes::new(), TIMEOUT)
             .await;
         let expected = RemoteError::new(code::HANDLER_FAILED, "the RPC request handler failed");
         assert_eq!(response, Err(CallError::Remote(expected)));
     }
     let body = Bytes::from_static(b"still here");
-    let response = peer.call(Class::Request, ECHO, 0, body.clone(), PATIENCE);
+    let response = peer.call(Class::Request, ECHO, 0, body.clone(), TIMEOUT);
     assert_eq!(response.await, Ok(body));
 }
 
@@ -50,13 +50,13 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     let largest = Bytes::from(vec![5; BODY_BYTES_MAX]);
-    let response = peer.call(Class::Bulk, ECHO, 0, largest.clone(), PATIENCE);
+    let response = peer.call(Class::Bulk, ECHO, 0, largest.clone(), TIMEOUT);
     assert!(response.await == Ok(largest));
 
     let bytes = BODY_BYTES_MAX + 1;
     let larger = Bytes::from(vec![5; bytes]);
     let error = peer
-        .call(Class::Bulk, ECHO, 0, larger.clone(), PATIENCE)
+        .call(Class::Bulk, ECHO, 0, larger.clone(), TIMEOUT)
         .await
         .expect_err("too large");
     assert_eq!(error, CallError::TooLarge { bytes });
@@ -64,7 +64,7 @@ async fn max_size_body_succeeds_and_larger_body_is_rejected() {
     assert_eq!(error.to_string(), words);
 
     let size = u32::try_from(bytes).expect("fits");
-    let response = peer.call(Class::Bulk, GROW, size, Bytes::new(), PATIENCE);
+    let response = peer.call(Class::Bulk, GROW, size, Bytes::new(), TIMEOUT);
     let words = "the RPC response (16777217 bytes) exceeds the limit of 16777216 bytes";
     let expected = RemoteError::new(code::TOO_LARGE, words);
     assert_eq!(response.await, Err(CallError::Remote(expected)));
@@ -88,7 +88,7 @@ async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
     let node = Node::new(Handler::new()).await;
     let peer = peers().get(&node.addr.to_string());
     // One call dials; the others find the link up.
-    let first = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+    let first = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(first.await, Ok(Bytes::new()));
     for class in Class::ALL {
         let mut calls: FuturesUnordered<_> = (0..10_000_u32)
@@ -97,7 +97,7 @@ async fn ten_thousand_concurrent_calls_succeed_or_return_overloaded() {
                 async move {
                     let body = Bytes::copy_from_slice(&number.to_be_bytes());
                     let response = peer
-                        .call(class, method, number, body.clone(), PATIENCE)
+                        .call(class, method, number, body.clone(), TIMEOUT)
                         .await;
                     (body, response)
                 }
@@ -131,7 +131,7 @@ async fn calls_beyond_the_in_flight_limit_return_overloaded() {
     let peer = peers.get(&node.addr.to_string());
     // All calls use one connection, because the limit is per connection.
     let mut calls: FuturesUnordered<_> = (0..CALLS_MAX + 100)
-        .map(|_| peer.call(Class::Raft, STALL, 0, Bytes::new(), PATIENCE))
+        .map(|_| peer.call(Class::Raft, STALL, 0, Bytes::new(), TIMEOUT))
         .collect();
     let mut overloaded = 0;
     while overloaded < 100 {
@@ -147,7 +147,7 @@ async fn calls_beyond_the_in_flight_limit_return_overloaded() {
     drop(calls);
     handler.until_stalled(0).await;
     assert_eq!(handler.stalled_max.load(Ordering::Relaxed), CALLS_MAX);
-    let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+    let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));
 }
 
@@ -157,7 +157,7 @@ async fn timed_out_call_is_cancelled_on_the_peer() {
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());
     let short = Duration::from_millis(50);
-    let first = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+    let first = peer.call(Class::Request, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(first.await, Ok(Bytes::new()));
     let response = peer.call(Class::Request, STALL, 0, Bytes::new(), short);
     assert_eq!(response.await, Err(CallError::TimedOut));
@@ -170,14 +170,14 @@ async fn bulk_traffic_does_not_block_raft_calls() {
     let peer = peers().get(&node.addr.to_string());
     let large = Bytes::from(vec![5; BODY_BYTES_MAX]);
     let mut bulk: FuturesUnordered<_> = (0..24)
-        .map(|_| peer.call(Class::Bulk, ECHO, 0, large.clone(), PATIENCE))
+        .map(|_| peer.call(Class::Bulk, ECHO, 0, large.clone(), TIMEOUT))
         .collect();
     // When the first bulk call returns, the last is far from complete.
     let first = bulk.next().await.expect("a call");
     assert!(first.is_ok());
     let raft = async {
         for _ in 0..20 {
-            let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+            let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
             assert_eq!(response.await, Ok(Bytes::new()));
         }
     };

@@ -21,7 +21,7 @@ async fn killed_server_fails_calls_and_streams_immediately() {
     let peer = peers().get(&node.addr.to_string());
     let opened = peer.open(Class::Raft, STREAM_HELD, 0).await;
     let (sender, mut receiver) = opened.expect("opened");
-    let call = |class| peer.call(class, STALL, 0, Bytes::new(), PATIENCE);
+    let call = |class| peer.call(class, STALL, 0, Bytes::new(), TIMEOUT);
     let calls = async { tokio::join!(call(Class::Raft), call(Class::Request), call(Class::Bulk)) };
     let kill = async {
         handler.until_stalled(3).await;
@@ -44,20 +44,20 @@ async fn peer_reconnects_after_server_restart() {
     let node = Node::new(Handler::new()).await;
     let addr = node.addr;
     let peer = peers().get(&addr.to_string());
-    let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+    let response = peer.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));
     node.kill();
     until_state(&peer, PeerState::Refused).await;
     let _node = Node::start(addr, Handler::new()).await;
     until_state(&peer, PeerState::Up).await;
-    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_call_to_closed_port_returns_unreachable() {
     let peer = peers().get(&closed_port().await.to_string());
-    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Err(CallError::Unreachable { sent: false }));
     assert_eq!(*peer.state().borrow(), PeerState::Refused);
     let opened = peer.open(Class::Bulk, STREAM_ECHO, 0).await;
@@ -75,7 +75,7 @@ async fn server_that_accepts_but_never_responds_is_silent() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
     let peer = peers().get(&listener.local_addr().expect("addr").to_string());
     let at = Instant::now();
-    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+    let response = peer.call(Class::Request, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Err(CallError::Unreachable { sent: false }));
     assert_eq!(*peer.state().borrow(), PeerState::Silent);
     let took = at.elapsed();
@@ -91,7 +91,7 @@ async fn paused_peer_is_silent_until_it_responds_again() {
     for _ in 0..2 {
         let at = Instant::now();
         proxy.paused.send_replace(true);
-        let call = peer.call(Class::Request, ECHO, 0, Bytes::new(), PATIENCE);
+        let call = peer.call(Class::Request, ECHO, 0, Bytes::new(), TIMEOUT);
         let silence = async {
             until_state(&peer, PeerState::Silent).await;
             let took = at.elapsed();
@@ -123,7 +123,7 @@ async fn shutdown_closes_links_without_waiting_for_stalled_calls() {
     let handler = Handler::new();
     let node = Node::new(handler.clone()).await;
     let peer = peers().get(&node.addr.to_string());
-    let stalled = peer.call(Class::Raft, STALL, 0, Bytes::new(), PATIENCE);
+    let stalled = peer.call(Class::Raft, STALL, 0, Bytes::new(), TIMEOUT);
     let stop = async {
         handler.until_stalled(1).await;
         node.stop().await;
@@ -141,7 +141,7 @@ async fn removing_a_peer_fails_its_calls() {
     let peers = peers();
     let address = node.addr.to_string();
     let peer = peers.get(&address);
-    let stalled = peer.call(Class::Raft, STALL, 0, Bytes::new(), PATIENCE);
+    let stalled = peer.call(Class::Raft, STALL, 0, Bytes::new(), TIMEOUT);
     let remove = async {
         handler.until_stalled(1).await;
         peers.remove(&address);
@@ -151,7 +151,7 @@ async fn removing_a_peer_fails_its_calls() {
     until_state(&peer, PeerState::Unreachable).await;
     handler.until_stalled(0).await;
     let again = peers.get(&address);
-    let response = again.call(Class::Raft, ECHO, 0, Bytes::new(), PATIENCE);
+    let response = again.call(Class::Raft, ECHO, 0, Bytes::new(), TIMEOUT);
     assert_eq!(response.await, Ok(Bytes::new()));
 }
 

@@ -16,7 +16,7 @@ use levada_rpc::{
 use levada_types::NodeId;
 use tokio::net::TcpStream;
 
-use crate::common::{ECHO, Handler, PATIENCE, until_state};
+use crate::common::{ECHO, Handler, TIMEOUT, until_state};
 
 type Members = BTreeMap<NodeId, String>;
 
@@ -127,7 +127,7 @@ async fn bind(count: u64) -> (Vec<PeerServer>, Members) {
 }
 
 async fn echo(peer: &Peer, body: Bytes) {
-    let reply = peer.call(Class::Request, ECHO, 0, body.clone(), PATIENCE);
+    let reply = peer.call(Class::Request, ECHO, 0, body.clone(), TIMEOUT);
     assert!(reply.await.expect("a response") == body);
 }
 
@@ -161,7 +161,7 @@ async fn node_that_lost_one_reported_write_is_fenced() {
     second.peers.roster().fence(Fence::Superseded(NodeId(1)));
     let reverted = Process::start(2, 3, old_disk, &members, PeerOptions::default());
     let _state = reverted.peers.get(&members[&NodeId(1)]).state();
-    let fenced = tokio::time::timeout(PATIENCE, reverted.peers.roster().fenced());
+    let fenced = tokio::time::timeout(TIMEOUT, reverted.peers.roster().fenced());
     assert_eq!(fenced.await, Ok(Fence::Reverted(NodeId(1))));
     assert_eq!(first.peers.roster().fence_reason(), None);
 }
@@ -228,6 +228,6 @@ async fn third_member_relays_until_direct_path_recovers() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    assert_eq!(tokio::time::timeout(PATIENCE, switched).await, Ok(()));
+    assert_eq!(tokio::time::timeout(TIMEOUT, switched).await, Ok(()));
     echo(&peer, Bytes::new()).await;
 }

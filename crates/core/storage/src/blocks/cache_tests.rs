@@ -99,14 +99,14 @@ impl DiskFile for Watched<Arc<dyn DiskFile>> {
 }
 
 /// A store whose first block is on disk but not in memory.
-struct Rig {
+struct Harness {
     store: BlockStore,
     watch: Arc<Watch>,
     blocks: u64,
     _dir: tempfile::TempDir,
 }
 
-impl Rig {
+impl Harness {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let watch = Arc::new(Watch::default());
@@ -114,16 +114,16 @@ impl Rig {
             disk: Arc::new(Watched(RealDisk, watch.clone())),
             ..options()
         };
-        let mut rig = Self {
+        let mut harness = Self {
             store: BlockStore::open(dir.path(), options).unwrap(),
             watch,
             blocks: 0,
             _dir: dir,
         };
-        while rig.blocks == 0 || rig.store.resident_block(id(PARTITION, 0)).is_some() {
-            rig.write();
+        while harness.blocks == 0 || harness.store.resident_block(id(PARTITION, 0)).is_some() {
+            harness.write();
         }
-        rig
+        harness
     }
 
     /// Writes and syncs a quarter of a segment. True if it stays in the page cache.
@@ -143,33 +143,33 @@ impl Rig {
 
 #[test]
 fn page_cache_is_used_for_eight_segments_after_a_disk_read() {
-    let mut rig = Rig::new();
+    let mut harness = Harness::new();
     for _ in 0..2 {
-        assert!(!rig.write());
-        rig.read_first();
-        let cached = (0..100).take_while(|_| rig.write()).count();
+        assert!(!harness.write());
+        harness.read_first();
+        let cached = (0..100).take_while(|_| harness.write()).count();
         assert_eq!(cached, 8 * 4);
     }
 }
 
 #[test]
 fn reads_from_memory_do_not_enable_the_page_cache() {
-    let mut rig = Rig::new();
-    let newest = id(PARTITION, 100 * (rig.blocks - 1));
-    rig.store.read_block(newest).unwrap();
-    assert!(!rig.write());
+    let mut harness = Harness::new();
+    let newest = id(PARTITION, 100 * (harness.blocks - 1));
+    harness.store.read_block(newest).unwrap();
+    assert!(!harness.write());
 }
 
 #[test]
 fn concurrent_readers_of_a_block_share_one_disk_read() {
-    let rig = Rig::new();
-    rig.watch.is_slow.store(true, SeqCst);
+    let harness = Harness::new();
+    harness.watch.is_slow.store(true, SeqCst);
     std::thread::scope(|threads| {
         for _ in 0..8 {
-            threads.spawn(|| rig.read_first());
+            threads.spawn(|| harness.read_first());
         }
     });
-    assert_eq!(rig.watch.reads.load(SeqCst), 1);
+    assert_eq!(harness.watch.reads.load(SeqCst), 1);
 }
 
 /// Syncs the blocks at 0 and 100, and puts the block at `first(n)` during the `n`th write. Returns the blocks found

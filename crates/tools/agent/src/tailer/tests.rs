@@ -18,14 +18,14 @@ use crate::limits;
 use crate::status::Counters;
 
 /// A flow over a directory of its own. What is read counts as acknowledged, unless a test does otherwise.
-struct Bench {
+struct Harness {
     root: tempfile::TempDir,
     settings: String,
     tailer: Option<Tailer>,
     now: Instant,
 }
 
-impl Bench {
+impl Harness {
     fn new(pattern: &str, settings: &str) -> Self {
         let root = tempfile::tempdir().unwrap();
         let settings = format!(
@@ -144,78 +144,78 @@ const NOTHING: [&str; 0] = [];
 
 #[test]
 fn lines_are_read_in_order_and_partial_line_waits() {
-    let mut bench = Bench::new("*.log", "");
-    bench.append("a.log", "1\n2\n3");
-    bench.start();
-    assert_eq!(bench.read(), ["1", "2"]);
-    bench.append("a.log", "3\n4\n");
-    assert_eq!(bench.read(), ["33", "4"]);
-    bench.append("b.log", "later\n");
-    assert_eq!(bench.read(), ["later"]);
-    bench.append("a.log", "torn");
-    assert_eq!(bench.read(), NOTHING);
-    bench.pass(limits::TORN_LINE_WAIT_DEFAULT);
-    assert_eq!(bench.read(), ["torn"]);
+    let mut harness = Harness::new("*.log", "");
+    harness.append("a.log", "1\n2\n3");
+    harness.start();
+    assert_eq!(harness.read(), ["1", "2"]);
+    harness.append("a.log", "3\n4\n");
+    assert_eq!(harness.read(), ["33", "4"]);
+    harness.append("b.log", "later\n");
+    assert_eq!(harness.read(), ["later"]);
+    harness.append("a.log", "torn");
+    assert_eq!(harness.read(), NOTHING);
+    harness.pass(limits::TORN_LINE_WAIT_DEFAULT);
+    assert_eq!(harness.read(), ["torn"]);
 }
 
 #[test]
 fn unacknowledged_records_are_reread_after_kill() {
-    let mut bench = Bench::new("*.log", "max_buffer_records = 2");
-    bench.append("a.log", "1\n2\n3\n4\n5\n");
-    bench.start();
-    let batches = bench.batches();
+    let mut harness = Harness::new("*.log", "max_buffer_records = 2");
+    harness.append("a.log", "1\n2\n3\n4\n5\n");
+    harness.start();
+    let batches = harness.batches();
     assert_eq!(texts(&batches), ["1", "2", "3", "4", "5"]);
-    bench.tailer().commit(batches[0].ends());
-    let now = bench.now;
-    bench.tailer().save_if_due(now, true);
-    bench.start();
-    assert_eq!(bench.read(), ["3", "4", "5"]);
-    bench.start();
-    assert_eq!(bench.read(), NOTHING);
+    harness.tailer().commit(batches[0].ends());
+    let now = harness.now;
+    harness.tailer().save_if_due(now, true);
+    harness.start();
+    assert_eq!(harness.read(), ["3", "4", "5"]);
+    harness.start();
+    assert_eq!(harness.read(), NOTHING);
 }
 
 #[test]
 fn start_at_end_applies_once_and_at_line_boundary() {
-    let mut bench = Bench::new("*.log", "start = 'end'");
-    bench.append("a.log", "old\nto");
-    bench.start();
-    bench.append("a.log", "rn\nnew\n");
+    let mut harness = Harness::new("*.log", "start = 'end'");
+    harness.append("a.log", "old\nto");
+    harness.start();
+    harness.append("a.log", "rn\nnew\n");
     // Killed before anything was read.
-    bench.start();
-    bench.append("b.log", "whole\n");
-    assert_eq!(bench.read(), ["torn", "new", "whole"]);
+    harness.start();
+    harness.append("b.log", "whole\n");
+    assert_eq!(harness.read(), ["torn", "new", "whole"]);
 }
 
 #[test]
 fn several_rotations_between_scans_lose_nothing() {
-    let mut bench = Bench::new("a.log", "");
-    bench.append("a.log", "1\n");
-    bench.start();
-    assert_eq!(bench.read(), ["1"]);
-    bench.append("a.log", "2\n");
-    bench.rename("a.log", "a.log.2");
-    bench.append("a.log", "3\n");
-    bench.rename("a.log", "a.log.1");
-    bench.append("a.log", "4\n");
-    assert_eq!(bench.read_when_quiet(), ["2", "3", "4"]);
+    let mut harness = Harness::new("a.log", "");
+    harness.append("a.log", "1\n");
+    harness.start();
+    assert_eq!(harness.read(), ["1"]);
+    harness.append("a.log", "2\n");
+    harness.rename("a.log", "a.log.2");
+    harness.append("a.log", "3\n");
+    harness.rename("a.log", "a.log.1");
+    harness.append("a.log", "4\n");
+    assert_eq!(harness.read_when_quiet(), ["2", "3", "4"]);
 }
 
 #[test]
 fn rotations_while_agent_is_stopped_lose_nothing() {
     for pattern in ["a.log", "a.log*"] {
-        let mut bench = Bench::new(pattern, "");
-        bench.append("a.log", "1\n");
-        bench.start();
-        assert_eq!(bench.read(), ["1"]);
-        bench.append("a.log", "2\n");
-        bench.rename("a.log", "a.log.2");
-        bench.append("a.log", "3\n");
-        bench.rename("a.log", "a.log.1");
-        bench.append("a.log", "4\n");
-        bench.start();
-        assert_eq!(bench.read_when_quiet(), ["2", "3", "4"], "{pattern}");
-        bench.start();
-        assert_eq!(bench.read_when_quiet(), NOTHING, "{pattern}");
+        let mut harness = Harness::new(pattern, "");
+        harness.append("a.log", "1\n");
+        harness.start();
+        assert_eq!(harness.read(), ["1"]);
+        harness.append("a.log", "2\n");
+        harness.rename("a.log", "a.log.2");
+        harness.append("a.log", "3\n");
+        harness.rename("a.log", "a.log.1");
+        harness.append("a.log", "4\n");
+        harness.start();
+        assert_eq!(harness.read_when_quiet(), ["2", "3", "4"], "{pattern}");
+        harness.start();
+        assert_eq!(harness.read_when_quiet(), NOTHING, "{pattern}");
     }
 }
 
@@ -228,153 +228,153 @@ fn truncated_file_is_continued_in_its_copy() {
         ("a.log*", true),
     ] {
         let case = format!("{pattern} {is_away}");
-        let mut bench = Bench::new(pattern, "");
-        bench.append("a.log", "1\n");
-        bench.start();
-        assert_eq!(bench.read(), ["1"], "{case}");
-        bench.append("a.log", "2\n3\n");
-        bench.copy_and_empty("a.log", "a.log.1");
+        let mut harness = Harness::new(pattern, "");
+        harness.append("a.log", "1\n");
+        harness.start();
+        assert_eq!(harness.read(), ["1"], "{case}");
+        harness.append("a.log", "2\n3\n");
+        harness.copy_and_empty("a.log", "a.log.1");
         if is_away {
-            bench.start();
+            harness.start();
         }
         // The file is longer than before, so that only its first bytes show the truncation.
-        bench.append("a.log", "4\n5\n6\n7\n");
+        harness.append("a.log", "4\n5\n6\n7\n");
         assert_eq!(
-            bench.read_when_quiet(),
+            harness.read_when_quiet(),
             ["2", "3", "4", "5", "6", "7"],
             "{case}"
         );
-        bench.start();
-        assert_eq!(bench.read_when_quiet(), NOTHING, "{case}");
+        harness.start();
+        assert_eq!(harness.read_when_quiet(), NOTHING, "{case}");
         // Once more, with the first copy renamed.
-        bench.append("a.log", "8\n");
-        bench.rename("a.log.1", "a.log.2");
-        bench.copy_and_empty("a.log", "a.log.1");
-        bench.append("a.log", "9\n");
-        assert_eq!(bench.read_when_quiet(), ["8", "9"], "{case}");
+        harness.append("a.log", "8\n");
+        harness.rename("a.log.1", "a.log.2");
+        harness.copy_and_empty("a.log", "a.log.1");
+        harness.append("a.log", "9\n");
+        assert_eq!(harness.read_when_quiet(), ["8", "9"], "{case}");
     }
 }
 
 #[test]
 fn partial_copy_is_not_treated_as_new_file() {
-    let mut bench = Bench::new("a.log*", "");
-    bench.append("a.log", "1\n2\n3\n");
-    bench.start();
-    assert_eq!(bench.read(), ["1", "2", "3"]);
-    bench.append("a.log.1", "1\n2");
-    assert_eq!(bench.read_when_quiet(), NOTHING);
-    bench.append("a.log.1", "\n3\n");
-    assert_eq!(bench.read_when_quiet(), NOTHING);
+    let mut harness = Harness::new("a.log*", "");
+    harness.append("a.log", "1\n2\n3\n");
+    harness.start();
+    assert_eq!(harness.read(), ["1", "2", "3"]);
+    harness.append("a.log.1", "1\n2");
+    assert_eq!(harness.read_when_quiet(), NOTHING);
+    harness.append("a.log.1", "\n3\n");
+    assert_eq!(harness.read_when_quiet(), NOTHING);
     // Another file may have the same first bytes.
-    bench.append("a.log.2", "1\n2\nx\n");
-    assert_eq!(bench.read(), ["1", "2", "x"]);
+    harness.append("a.log.2", "1\n2\nx\n");
+    assert_eq!(harness.read(), ["1", "2", "x"]);
 }
 
 #[test]
 fn writes_between_copy_and_truncation_are_not_duplicated() {
-    let mut bench = Bench::new("a.log*", "");
-    bench.append("a.log", "1\n");
-    bench.start();
-    fs::copy(bench.path("a.log"), bench.path("a.log.1")).unwrap();
-    bench.append("a.log", "2\n");
-    assert_eq!(bench.read(), ["1", "2"]);
+    let mut harness = Harness::new("a.log*", "");
+    harness.append("a.log", "1\n");
+    harness.start();
+    fs::copy(harness.path("a.log"), harness.path("a.log.1")).unwrap();
+    harness.append("a.log", "2\n");
+    assert_eq!(harness.read(), ["1", "2"]);
     File::options()
         .write(true)
         .truncate(true)
-        .open(bench.path("a.log"))
+        .open(harness.path("a.log"))
         .unwrap();
-    bench.append("a.log", "3\n");
-    assert_eq!(bench.read_when_quiet(), ["3"]);
+    harness.append("a.log", "3\n");
+    assert_eq!(harness.read_when_quiet(), ["3"]);
 }
 
 #[test]
 fn deleted_file_is_read_to_end_and_closed() {
-    let mut bench = Bench::new("*.log", "");
-    let mut old = bench.append("a.log", "1\n");
-    bench.start();
-    assert_eq!(bench.read(), ["1"]);
+    let mut harness = Harness::new("*.log", "");
+    let mut old = harness.append("a.log", "1\n");
+    harness.start();
+    assert_eq!(harness.read(), ["1"]);
     old.write_all(b"2\n").unwrap();
-    fs::remove_file(bench.path("a.log")).unwrap();
-    assert_eq!(bench.read(), ["2"]);
+    fs::remove_file(harness.path("a.log")).unwrap();
+    assert_eq!(harness.read(), ["2"]);
     old.write_all(b"3\ntorn").unwrap();
-    assert_eq!(bench.read_when_quiet(), ["3", "torn"]);
-    bench.pass(limits::DELETED_QUIET);
-    bench.read();
-    assert_eq!(bench.tailer().sources.len(), 0);
-    bench.append("a.log", "4\n");
-    assert_eq!(bench.read(), ["4"]);
+    assert_eq!(harness.read_when_quiet(), ["3", "torn"]);
+    harness.pass(limits::DELETED_QUIET);
+    harness.read();
+    assert_eq!(harness.tailer().sources.len(), 0);
+    harness.append("a.log", "4\n");
+    assert_eq!(harness.read(), ["4"]);
 }
 
 #[test]
 fn compressed_files_are_ignored() {
-    let mut bench = Bench::new("a.log*", "");
-    bench.append("a.log.2.gz", "not for reading\n");
-    bench.append("a.log.odd", "BZh91AY not for reading\n");
-    bench.append("a.log.1", "1\n");
-    bench.append("a.log", "2\n");
-    bench.start();
-    assert_eq!(bench.read_when_quiet(), ["1", "2"]);
+    let mut harness = Harness::new("a.log*", "");
+    harness.append("a.log.2.gz", "not for reading\n");
+    harness.append("a.log.odd", "BZh91AY not for reading\n");
+    harness.append("a.log.1", "1\n");
+    harness.append("a.log", "2\n");
+    harness.start();
+    assert_eq!(harness.read_when_quiet(), ["1", "2"]);
 }
 
 #[test]
 fn multiline_record_waits_for_next_record_or_timeout() {
-    let mut bench = Bench::new("a.log", "multiline_start = '^\\d'");
-    bench.append("a.log", "1 x\n  y\n2 x\n");
-    bench.start();
-    assert_eq!(bench.read(), ["1 x\n  y"]);
-    bench.append("a.log", "  z\n");
-    assert_eq!(bench.read(), NOTHING);
-    bench.pass(limits::MULTILINE_WAIT_DEFAULT);
-    assert_eq!(bench.read(), ["2 x\n  z"]);
-    bench.append("a.log", "3 x\n");
-    bench.rename("a.log", "a.log.1");
-    bench.append("a.log", "4 x\n5 x\n");
-    assert_eq!(bench.read_when_quiet(), ["3 x", "4 x", "5 x"]);
+    let mut harness = Harness::new("a.log", "multiline_start = '^\\d'");
+    harness.append("a.log", "1 x\n  y\n2 x\n");
+    harness.start();
+    assert_eq!(harness.read(), ["1 x\n  y"]);
+    harness.append("a.log", "  z\n");
+    assert_eq!(harness.read(), NOTHING);
+    harness.pass(limits::MULTILINE_WAIT_DEFAULT);
+    assert_eq!(harness.read(), ["2 x\n  z"]);
+    harness.append("a.log", "3 x\n");
+    harness.rename("a.log", "a.log.1");
+    harness.append("a.log", "4 x\n5 x\n");
+    assert_eq!(harness.read_when_quiet(), ["3 x", "4 x", "5 x"]);
 }
 
 #[test]
 fn a_line_that_is_longer_than_a_read_is_one_record() {
-    let mut bench = Bench::new("a.log", "");
+    let mut harness = Harness::new("a.log", "");
     let long = "x".repeat(limits::READ_BYTES * 3);
-    bench.append("a.log", &format!("{long}\nshort\n"));
-    bench.start();
-    assert_eq!(bench.read(), [long.as_str(), "short"]);
-    let mut bench = Bench::new("a.log", "max_record_bytes = 100000");
-    bench.append("a.log", &format!("{long}\nshort\n"));
-    bench.start();
-    let lengths: Vec<usize> = bench.read().iter().map(String::len).collect();
+    harness.append("a.log", &format!("{long}\nshort\n"));
+    harness.start();
+    assert_eq!(harness.read(), [long.as_str(), "short"]);
+    let mut harness = Harness::new("a.log", "max_record_bytes = 100000");
+    harness.append("a.log", &format!("{long}\nshort\n"));
+    harness.start();
+    let lengths: Vec<usize> = harness.read().iter().map(String::len).collect();
     assert_eq!(lengths, [100_000, limits::READ_BYTES * 3 - 100_000, 5]);
 }
 
 #[test]
 fn header_lines_are_skipped_in_each_file() {
-    let mut bench = Bench::new(
+    let mut harness = Harness::new(
         "*.csv",
         "skip_header_lines = 2\ncsv_to_json = { names = ['n'] }",
     );
-    bench.append("a.csv", "name\n");
-    bench.start();
-    assert_eq!(bench.read(), NOTHING);
-    bench.append("a.csv", "----\n1\n");
-    bench.append("b.csv", "name\n----\n2\n");
-    assert_eq!(bench.read(), [r#"{"n":"1"}"#, r#"{"n":"2"}"#]);
-    bench.start();
-    bench.append("a.csv", "3\n");
-    assert_eq!(bench.read(), [r#"{"n":"3"}"#]);
+    harness.append("a.csv", "name\n");
+    harness.start();
+    assert_eq!(harness.read(), NOTHING);
+    harness.append("a.csv", "----\n1\n");
+    harness.append("b.csv", "name\n----\n2\n");
+    assert_eq!(harness.read(), [r#"{"n":"1"}"#, r#"{"n":"2"}"#]);
+    harness.start();
+    harness.append("a.csv", "3\n");
+    assert_eq!(harness.read(), [r#"{"n":"3"}"#]);
 }
 
 #[test]
 fn files_are_read_round_robin() {
-    let mut bench = Bench::new("*.log", "max_buffer_records = 10");
+    let mut harness = Harness::new("*.log", "max_buffer_records = 10");
     for name in ["a.log", "b.log", "c.log"] {
-        bench.append(name, &format!("{name}\n").repeat(10_000));
+        harness.append(name, &format!("{name}\n").repeat(10_000));
     }
-    bench.start();
-    let (now, bounds) = (bench.now, bench.tailer().flow.buffer);
+    harness.start();
+    let (now, bounds) = (harness.now, harness.tailer().flow.buffer);
     let mut seen = Vec::new();
     for _ in 0..3 {
         let mut batch = Batch::new(bounds);
-        bench.tailer().fill(&mut batch, now);
+        harness.tailer().fill(&mut batch, now);
         seen.extend(texts(&[batch]));
     }
     for name in ["a.log", "b.log", "c.log"] {
@@ -384,36 +384,36 @@ fn files_are_read_round_robin() {
 
 #[test]
 fn keys_follow_configured_rule() {
-    let mut bench = Bench::new("a.log", "partition_key = 'field'\npartition_field = 'host'");
-    bench.append("a.log", "{\"host\":\"h1\"}\n{\"host\":7}\nnone\n");
-    bench.start();
-    let batches = bench.batches();
+    let mut harness = Harness::new("a.log", "partition_key = 'field'\npartition_field = 'host'");
+    harness.append("a.log", "{\"host\":\"h1\"}\n{\"host\":7}\nnone\n");
+    harness.start();
+    let batches = harness.batches();
     let keys: Vec<_> = batches[0]
         .records()
         .iter()
         .map(|r| r.key.clone().unwrap())
         .collect();
     assert_eq!(keys[..2], ["h1", "7"]);
-    assert_eq!(keys[2], bench.path("a.log").to_str().unwrap());
+    assert_eq!(keys[2], harness.path("a.log").to_str().unwrap());
 }
 
 #[test]
 fn damaged_checkpoint_fails_before_reading() {
-    let mut bench = Bench::new("a.log", "");
-    bench.append("a.log", "1\n");
-    bench.start();
-    let path = bench.path("state.checkpoint");
+    let mut harness = Harness::new("a.log", "");
+    harness.append("a.log", "1\n");
+    harness.start();
+    let path = harness.path("state.checkpoint");
     let damaged = fs::read_to_string(&path)
         .unwrap()
         .replace("\"offset\":0", "\"offset\":1");
     fs::write(&path, damaged).unwrap();
-    let store = Store::new(bench.root.path(), "state");
+    let store = Store::new(harness.root.path(), "state");
     let opened = Tailer::open(
-        bench.flow(),
+        harness.flow(),
         Duration::ZERO,
         store,
         Arc::new(Counters::default()),
-        bench.now,
+        harness.now,
     );
     let error = opened.err().unwrap().to_string();
     assert!(error.contains("damaged"), "{error}");
@@ -444,7 +444,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 /// A log that is written to and rotated while it is read.
 struct Log {
-    bench: Bench,
+    harness: Harness,
     written: u32,
     rotations: u32,
     read: Vec<String>,
@@ -461,49 +461,49 @@ impl Log {
             Step::Write(count) => {
                 for _ in 0..count {
                     self.written += 1;
-                    self.bench
+                    self.harness
                         .append("a.log", &format!("line {}\n", self.written));
                 }
             }
             Step::Copy if self.is_seen => {
                 self.shift();
-                self.bench.copy_and_empty("a.log", "a.log.01");
+                self.harness.copy_and_empty("a.log", "a.log.01");
                 self.is_seen = false;
             }
             Step::Rename | Step::Copy => {
                 self.shift();
-                self.bench.rename("a.log", "a.log.01");
-                self.bench.append("a.log", "");
+                self.harness.rename("a.log", "a.log.01");
+                self.harness.append("a.log", "");
                 self.is_seen = false;
             }
             Step::Read(_) if self.has_uncommitted => {}
             Step::Read(acked_batches) => {
-                self.is_seen = fs::metadata(self.bench.path("a.log")).unwrap().len() > 0;
-                let batches = self.bench.batches();
+                self.is_seen = fs::metadata(self.harness.path("a.log")).unwrap().len() > 0;
+                let batches = self.harness.batches();
                 self.read.extend(texts(&batches));
                 for batch in batches.iter().take(acked_batches) {
-                    self.bench.tailer().commit(batch.ends());
+                    self.harness.tailer().commit(batch.ends());
                 }
                 // As when a call never succeeds: nothing more is read until the agent is restarted.
                 self.has_uncommitted = batches.len() > acked_batches;
-                let now = self.bench.now;
-                self.bench.tailer().save_if_due(now, true);
+                let now = self.harness.now;
+                self.harness.tailer().save_if_due(now, true);
             }
             Step::Kill => {
-                self.bench.start();
+                self.harness.start();
                 self.was_killed = true;
                 self.has_uncommitted = false;
                 // The agent scans the files when it starts.
-                self.is_seen = fs::metadata(self.bench.path("a.log")).unwrap().len() > 0;
+                self.is_seen = fs::metadata(self.harness.path("a.log")).unwrap().len() > 0;
             }
-            Step::Wait => self.bench.pass(limits::ROTATED_QUIET),
+            Step::Wait => self.harness.pass(limits::ROTATED_QUIET),
         }
     }
 
     /// Renames the rotated files. Numbers have two digits, so that names sort by age where the times are equal.
     fn shift(&mut self) {
         for number in (1..=self.rotations).rev() {
-            self.bench.rename(
+            self.harness.rename(
                 &format!("a.log.{number:02}"),
                 &format!("a.log.{:02}", number + 1),
             );
@@ -520,11 +520,11 @@ proptest! {
         steps in steps(), is_wide in any::<bool>()
     ) {
         let pattern = if is_wide { "a.log*" } else { "a.log" };
-        let mut bench = Bench::new(pattern, "max_buffer_records = 2");
-        bench.append("a.log", "");
-        bench.start();
+        let mut harness = Harness::new(pattern, "max_buffer_records = 2");
+        harness.append("a.log", "");
+        harness.start();
         let mut log = Log {
-            bench, written: 0, rotations: 0, read: Vec::new(), is_seen: false, was_killed: false,
+            harness, written: 0, rotations: 0, read: Vec::new(), is_seen: false, was_killed: false,
             has_uncommitted: false,
         };
         for step in steps {
@@ -536,8 +536,8 @@ proptest! {
         let mut read = log.read;
         // Each rotated file needs a quiet period. The extra iterations would reveal duplicates.
         for _ in 0..log.rotations + 4 {
-            log.bench.pass(limits::ROTATED_QUIET);
-            read.extend(log.bench.read());
+            log.harness.pass(limits::ROTATED_QUIET);
+            read.extend(log.harness.read());
         }
         let expected: Vec<String> = (1..=log.written).map(|line| format!("line {line}")).collect();
         let mut first_times: Vec<String> = Vec::new();

@@ -2,7 +2,7 @@
 
 use levada_broker::{Outgoing, PublishError};
 
-use crate::topics::rig::*;
+use crate::topics::harness::*;
 
 /// With `SUFFIX_BYTES` each, these exceed the largest message between nodes.
 const DESTINATIONS: usize = 34_000;

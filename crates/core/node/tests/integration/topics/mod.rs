@@ -1,9 +1,9 @@
 //! Tests topics on three nodes in one process, over real sockets and disks. Once a subscription is acknowledged, it
 //! gets every later message exactly once, regardless of which nodes receive the requests or are the leaders.
 
+mod harness;
 mod large;
 mod replays;
-mod rig;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use levada_engine::proto::{CatalogError, SubscriptionRow};
 use levada_node::Node;
 use levada_types::{AccountId, Region};
 
-use rig::*;
+use harness::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn subscription_on_one_node_receives_the_next_publish_on_another() {

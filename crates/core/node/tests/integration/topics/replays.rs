@@ -10,7 +10,7 @@ use levada_broker::{Broker, Destination, Queue, Topic};
 use levada_engine::proto::{Replay, ReplayStatus, ReplayedMessage, SubscriptionRow};
 use levada_node::Node;
 
-use super::rig::*;
+use super::harness::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn archive_is_read_and_replayed_to_a_subscription() {

@@ -44,7 +44,7 @@ pub(crate) const STREAM_ONE: u32 = 22;
 pub(crate) const STREAM_FLOOD: u32 = 23;
 
 /// A timeout that is long enough even on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(crate) struct Handler {
@@ -73,7 +73,7 @@ pub(crate) async fn until<T: Clone + std::fmt::Debug>(
     mut watch: watch::Receiver<T>,
     expected: impl FnMut(&T) -> bool,
 ) {
-    let found = tokio::time::timeout(PATIENCE, watch.wait_for(expected)).await;
+    let found = tokio::time::timeout(TIMEOUT, watch.wait_for(expected)).await;
     let found = found.is_ok_and(|found| found.is_ok());
     if !found {
         let last = watch.borrow().clone();

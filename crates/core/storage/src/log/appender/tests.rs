@@ -49,14 +49,14 @@ impl DiskFile for Strict {
 }
 
 /// A file on the real disk, and its expected contents.
-struct Rig {
+struct Harness {
     dir: tempfile::TempDir,
     appender: Appender,
     written: Vec<u8>,
     size: usize,
 }
 
-impl Rig {
+impl Harness {
     fn new(stale_bytes: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("file"), vec![STALE; stale_bytes]).unwrap();
@@ -141,17 +141,17 @@ proptest! {
         stale_bytes in 0..12 * PAGE_BYTES,
         steps in prop::collection::vec(step(), 1..20),
     ) {
-        let mut rig = Rig::new(stale_bytes);
+        let mut harness = Harness::new(stale_bytes);
         for step in steps {
             match step {
-                Step::Append(len) => rig.append(len),
+                Step::Append(len) => harness.append(len),
                 Step::Cut(at) => {
-                    rig.size = at.index(rig.written.len() + 1);
-                    rig.written.truncate(rig.size);
-                    rig.appender.truncate(rig.size as u64).unwrap();
+                    harness.size = at.index(harness.written.len() + 1);
+                    harness.written.truncate(harness.size);
+                    harness.appender.truncate(harness.size as u64).unwrap();
                 }
-                Step::Allocate(len) => rig.allocate(len),
-                Step::Reopen => rig.appender = Rig::open(rig.dir.path()),
+                Step::Allocate(len) => harness.allocate(len),
+                Step::Reopen => harness.appender = Harness::open(harness.dir.path()),
             }
         }
     }
@@ -159,10 +159,10 @@ proptest! {
 
 #[test]
 fn direct_writes_are_page_aligned_and_bounded() {
-    let mut rig = Rig::new(2 * PAGE_BYTES);
-    let disk = rig.with_sectors(PAGE_BYTES);
+    let mut harness = Harness::new(2 * PAGE_BYTES);
+    let disk = harness.with_sectors(PAGE_BYTES);
     for len in [100, PAGE_BYTES, WRITE_BYTES_MAX + PAGE_BYTES] {
-        rig.append(len);
+        harness.append(len);
     }
     let taken = [PAGE_BYTES, 2 * PAGE_BYTES, WRITE_BYTES_MAX, PAGE_BYTES];
     assert_eq!(*disk.taken.lock().unwrap(), taken);
@@ -171,11 +171,11 @@ fn direct_writes_are_page_aligned_and_bounded() {
 #[test]
 #[cfg(target_os = "linux")]
 fn small_writes_zero_ahead_up_to_the_end_of_the_file() {
-    let mut rig = Rig::new(0);
-    let disk = rig.with_sectors(PAGE_BYTES);
-    rig.allocate(AHEAD_BYTES + 5 * PAGE_BYTES + 10);
+    let mut harness = Harness::new(0);
+    let disk = harness.with_sectors(PAGE_BYTES);
+    harness.allocate(AHEAD_BYTES + 5 * PAGE_BYTES + 10);
     for len in [PAGE_BYTES, PAGE_BYTES, AHEAD_BYTES, PAGE_BYTES, 1] {
-        rig.append(len);
+        harness.append(len);
     }
     let ahead = AHEAD_BYTES / PAGE_BYTES;
     let pages = [1 + ahead, 1, ahead, 3, 1];
@@ -184,11 +184,11 @@ fn small_writes_zero_ahead_up_to_the_end_of_the_file() {
 
 #[test]
 fn larger_sector_size_falls_back_to_buffered_writes() {
-    let mut rig = Rig::new(16 * PAGE_BYTES);
-    let disk = rig.with_sectors(4 * PAGE_BYTES);
+    let mut harness = Harness::new(16 * PAGE_BYTES);
+    let disk = harness.with_sectors(4 * PAGE_BYTES);
     for len in [4 * PAGE_BYTES - 10, 100, 4 * PAGE_BYTES] {
-        rig.append(len);
+        harness.append(len);
     }
     assert_eq!(*disk.taken.lock().unwrap(), [4 * PAGE_BYTES]);
-    assert!(rig.appender.direct.is_none());
+    assert!(harness.appender.direct.is_none());
 }

@@ -31,7 +31,7 @@ mod watchdog;
 const P: PartitionId = PartitionId(3);
 const LEADER: u64 = 1;
 const FOLLOWER: u64 = 2;
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than any test, so that the replica never starts an election.
 const NO_ELECTION_MS: u64 = 3_600_000;
 
@@ -76,7 +76,7 @@ struct Stores {
 
 /// Opens the log of a stopped replica. Polls, because nothing signals when the replica's last task releases the lock.
 fn open_when_free(path: &Path) -> LogStore {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let options = LogOptions {
             prefill_bytes: 0,
@@ -173,7 +173,7 @@ impl Follower {
 
     async fn call(&self, method: u32, body: impl Into<Bytes>) -> Result<Bytes, RemoteError> {
         let call = self.replicas.call(NodeId(LEADER), method, P, body.into());
-        tokio::time::timeout(PATIENCE, call)
+        tokio::time::timeout(TIMEOUT, call)
             .await
             .expect("a response before the timeout")
     }
@@ -225,13 +225,13 @@ impl Follower {
 
     /// Waits until the log is purged through exactly `index`.
     async fn has_purged(&self, index: u64) {
-        let wait = self.group.raft().wait(Some(PATIENCE));
+        let wait = self.group.raft().wait(Some(TIMEOUT));
         let purged = wait.purged(Some(id(1, index)), "a purge").await;
         purged.expect("a purge through that entry");
     }
 
     async fn has_applied(&self, index: u64) {
-        let applied = self.group.wait_applied(index, PATIENCE).await;
+        let applied = self.group.wait_applied(index, TIMEOUT).await;
         assert!(applied, "at {} and not {index}", self.group.applied_index());
         assert!(
             !self.ended.load(Ordering::SeqCst),
@@ -336,7 +336,7 @@ async fn idle_replica_purges_whole_log_and_restarts() {
         let prev = prev.map(|prev| id(1, prev));
         let told = follower.append(1, prev, &log, id(1, last)).await;
         assert_eq!(told, Ok(Some(id(1, last))));
-        let wait = follower.group.raft().wait(Some(PATIENCE));
+        let wait = follower.group.raft().wait(Some(TIMEOUT));
         wait.applied_index(Some(last), "all")
             .await
             .expect("applied");
@@ -400,7 +400,7 @@ async fn election_timer_starts_only_after_a_tick_without_heartbeat() {
     let stale = follower.append(1, Some(id(1, 0)), &[], id(1, 0)).await;
     assert!(stale.is_err());
     follower.group.watch_for_elections();
-    let vote_request = tokio::time::timeout(PATIENCE, voters.accept()).await;
+    let vote_request = tokio::time::timeout(TIMEOUT, voters.accept()).await;
     vote_request.expect("a vote request").expect("a connection");
     follower.stop().await;
 }

@@ -15,11 +15,11 @@ use crate::{BlockRef, Effects, Location, Partition, Shipment};
 
 pub(super) const Q: QueueId = QueueId(7);
 pub(super) const DLQ: QueueId = QueueId(8);
-pub(super) const HOME: PartitionId = PartitionId(1);
+pub(super) const PARTITION: PartitionId = PartitionId(1);
 
 /// A partition, its clock, and the effects of the last command.
-pub(super) struct Rig {
-    pub(super) p: Partition,
+pub(super) struct Harness {
+    pub(super) partition: Partition,
     pub(super) now_ms: u64,
     pub(super) fx: Effects,
     /// Whether to continue with the partition that was restored from the snapshot.
@@ -39,17 +39,17 @@ pub(super) fn config(queue: QueueId) -> QueueConfig {
     }
 }
 
-impl Rig {
+impl Harness {
     pub(super) fn new(config: QueueConfig) -> Self {
-        let mut rig = Self {
-            p: Partition::new(HOME),
+        let mut harness = Self {
+            partition: Partition::new(PARTITION),
             now_ms: 1_000_000,
             fx: Effects::default(),
             restoring: true,
             blocks: BTreeMap::new(),
         };
-        rig.configure(config);
-        rig
+        harness.configure(config);
+        harness
     }
 
     pub(super) fn configure(&mut self, config: QueueConfig) {
@@ -70,7 +70,7 @@ impl Rig {
     pub(super) fn propose(&mut self, proposal: Proposal) -> Vec<Outcome> {
         self.fx = Effects::default();
         let at = Timestamp::from_millis(self.now_ms);
-        let outcomes = self.p.apply(at, proposal, &mut self.fx);
+        let outcomes = self.partition.apply(at, proposal, &mut self.fx);
         for sealed in &self.fx.sealed {
             let records = sealed.records.iter();
             let records = records.map(|(p, r)| (*p, Record::decode(r.clone()).unwrap()));
@@ -82,22 +82,22 @@ impl Rig {
                 "{block:?} is dropped once"
             );
         }
-        assert!(self.blocks.keys().copied().eq(self.p.blocks()));
-        let rows = self.p.snapshot();
+        assert!(self.blocks.keys().copied().eq(self.partition.blocks()));
+        let rows = self.partition.snapshot();
         assert!(
             rows.is_sorted_by(|a, b| a.0 < b.0),
             "keys are strictly increasing"
         );
-        let restored = Partition::restore(HOME, rows.clone()).unwrap();
+        let restored = Partition::restore(PARTITION, rows.clone()).unwrap();
         assert_eq!(restored.snapshot(), rows);
-        assert_eq!(restored.next_due(), self.p.next_due());
+        assert_eq!(restored.next_due(), self.partition.next_due());
         assert!(
-            self.p.next_due().is_none_or(|due| due > at),
+            self.partition.next_due().is_none_or(|due| due > at),
             "a leader would tick for ever"
         );
-        assert_eq!(restored.queue(Q), self.p.queue(Q));
+        assert_eq!(restored.queue(Q), self.partition.queue(Q));
         if self.restoring {
-            self.p = restored;
+            self.partition = restored;
         }
         outcomes
     }
@@ -178,7 +178,7 @@ impl Rig {
     }
 
     pub(super) fn counts(&self) -> (u64, u64, u64) {
-        let c = self.p.queue(Q).unwrap().counts;
+        let c = self.partition.queue(Q).unwrap().counts;
         (c.ready, c.in_flight, c.delayed)
     }
 
@@ -193,7 +193,7 @@ impl Rig {
 
     /// A live message's record, from memory or from its block.
     pub(super) fn record(&self, queue: QueueId, position: u64) -> Record {
-        match self.p.locate(queue, position) {
+        match self.partition.locate(queue, position) {
             Some(Location::Tail(record)) => record,
             Some(Location::Block(block)) => self.blocks[&block][&position].clone(),
             None => panic!("the record of {position} in {queue} is missing"),
@@ -202,8 +202,8 @@ impl Rig {
 
     /// Ships the outbox back to this same partition, twice.
     pub(super) fn ship(&mut self) {
-        let mut shipment = Shipment::from(HOME);
-        for item in self.p.outbox(HOME, 100) {
+        let mut shipment = Shipment::from(PARTITION);
+        for item in self.partition.outbox(PARTITION, 100) {
             let record = self.record(item.from_queue, item.position);
             shipment.add(item, Some(record));
         }
@@ -214,7 +214,7 @@ impl Rig {
             assert!(matches!(outcome, outcome::Kind::Done(_)), "{outcome:?}");
         }
         self.run(command::Kind::Delivered(Delivered {
-            destination: HOME.0,
+            destination: PARTITION.0,
             through,
         }));
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
-use super::{Follower, PATIENCE};
+use super::{Follower, TIMEOUT};
 use crate::{Group, Host};
 
 #[tokio::test]
@@ -20,7 +20,7 @@ async fn unexpected_raft_exit_aborts_the_process() {
             sleep(Duration::from_millis(1)).await;
         }
     };
-    timeout(PATIENCE, aborted).await.expect("an abort");
+    timeout(TIMEOUT, aborted).await.expect("an abort");
 }
 
 #[test]

@@ -53,7 +53,7 @@ async fn log_contains_is_unknown_only_for_purged_entries_of_earlier_terms() {
     let (yes, no) = (Some(true), Some(false));
     assert_eq!(contains([id(1, 9), id(2, 9), id(1, 10)]), [yes, no, no]);
     follower.install(2, id(2, 50)).await.unwrap();
-    let purged = follower.group.raft().wait(Some(PATIENCE));
+    let purged = follower.group.raft().wait(Some(TIMEOUT));
     purged.purged(Some(id(2, 50)), "a purge").await.unwrap();
     assert_eq!(contains([id(2, 20), id(3, 20), id(1, 20)]), [yes, no, None]);
     follower.stop().await;
